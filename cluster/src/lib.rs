@@ -39,9 +39,9 @@ pub use orama_sql::HistoryOptions;
 pub use orama_sql::SqlErrorKind;
 pub use orama_sql::disk::{free_bytes, free_ratio, has_space_for_bulk};
 pub use orama_sql::{
-    Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SCHEMA_CHECKS_UNAVAILABLE,
-    SQL_STACK_BYTES, SessionUse, SqlLines, SqlSpan, SqlStatement, SqlTooLong, builds_index,
-    explain_limit_failure, first_word, pragma_rejection, restore_row_op, rewrite_limit, split_sql,
-    sql_statements, turns_foreign_keys_off, with_arguments,
+    Dump, DumpError, DumpStatement, KeyPragma, SQL_STACK_BYTES, SessionUse, SqlLines, SqlSpan,
+    SqlStatement, SqlTooLong, builds_index, explain_limit_failure, first_word, is_comment,
+    pragma_rejection, rewrite_limit, split_sql, sql_statements, tokens_and_comments,
+    turns_foreign_keys_off, unquoted, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

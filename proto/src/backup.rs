@@ -12,7 +12,6 @@ use crate::command::ApiKeyRecord;
 use crate::function::{FunctionOptions, FunctionVersion};
 use crate::record::{self, RecordError};
 use crate::sealed::{SealedValue, WrappedKey};
-use crate::sql::SqlValue;
 use crate::trigger::TriggerRecord;
 use crate::{ContentId, GroupId, Namespace, SecretName, Timestamp};
 
@@ -80,22 +79,6 @@ impl VersionRecord {
         let options = FunctionOptions::read(self.options.clone());
         self.version.blobs_with(&options)
     }
-}
-
-/// Rows of tables that the platform keeps in a namespace's database.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct PlatformRows {
-    /// In the order in which they are to be written.
-    pub rows: Vec<PlatformRow>,
-}
-
-/// A row of a platform table.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct PlatformRow {
-    /// The table.
-    pub table: String,
-    /// The values of the columns that a backup keeps.
-    pub values: Vec<SqlValue>,
 }
 
 /// The name of a chunk in a backup's directory: a keyed hash, which reveals nothing about the content.

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, UTF_8};
 
 /// Why bytes cannot be decoded as text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +16,12 @@ pub enum DecodeError {
         /// Counted from 0.
         at: usize,
     },
-    /// The bytes are invalid in the detected or requested encoding.
+    /// Such a file may be valid UTF-8, and would be misread.
+    #[error(
+        "it has the NUL bytes of UTF-16, but no byte-order mark; save it as UTF-8, or with a byte-order mark"
+    )]
+    UnmarkedUtf16,
+    /// The bytes are invalid in the marked or requested encoding.
     #[error("it is not valid {0}")]
     InvalidEncoding(&'static str),
 }
@@ -31,24 +36,26 @@ pub fn decode_as<'a>(
     bytes: &'a [u8],
     fallback: &'static Encoding,
 ) -> Result<Cow<'a, str>, DecodeError> {
-    let (encoding, bom_bytes) = match (Encoding::for_bom(bytes), bytes) {
-        (Some(marked), _) => marked,
-        // A NUL in the first two bytes only occurs in UTF-16 without a byte-order mark.
-        (None, [0, 1..=255, ..]) => (UTF_16BE, 0),
-        (None, [1..=255, 0, ..]) => (UTF_16LE, 0),
-        (None, _) => (fallback, 0),
-    };
-    let rest = bytes.get(bom_bytes..).unwrap_or_default();
-    if let Some(text) = encoding.decode_without_bom_handling_and_without_replacement(rest) {
-        return Ok(text);
+    if fallback.is_ascii_compatible() && is_unmarked_utf16(bytes) {
+        return Err(DecodeError::UnmarkedUtf16);
     }
-    if encoding != UTF_8 {
-        return Err(DecodeError::InvalidEncoding(encoding.name()));
+    match fallback.decode(bytes) {
+        (text, _, false) => Ok(text),
+        (_, encoding, true) if encoding == UTF_8 => {
+            let at = Encoding::utf8_valid_up_to(bytes);
+            let line = 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
+            Err(DecodeError::NotUtf8 { line, at })
+        }
+        (_, encoding, true) => Err(DecodeError::InvalidEncoding(encoding.name())),
     }
-    let at = bom_bytes + Encoding::utf8_valid_up_to(rest);
-    let before = bytes.get(..at).unwrap_or_default();
-    let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-    Err(DecodeError::NotUtf8 { line, at })
+}
+
+/// UTF-16 has a NUL beside every line end, and in a first character that is ASCII. A NUL elsewhere may be data.
+fn is_unmarked_utf16(bytes: &[u8]) -> bool {
+    let is_line_end = |pair: &[u8]| matches!(pair, [0, b'\n' | b'\r'] | [b'\n' | b'\r', 0]);
+    Encoding::for_bom(bytes).is_none()
+        && bytes.contains(&0)
+        && (bytes.iter().take(2).any(|byte| *byte == 0) || bytes.chunks(2).any(is_line_end))
 }
 
 /// Decodes bytes without copying them if they are UTF-8 without a mark.
@@ -63,31 +70,9 @@ pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, 
     }
 }
 
-/// Prepares PEM for a parser, which would silently skip a block that does not start its line. The input may be several
-/// files in different encodings that were joined by `cat`, with any bytes between the blocks.
-pub fn normalize_pem(bytes: &[u8]) -> String {
-    // The text never outgrows this, so no copy of a private key is left behind.
-    let mut text = String::with_capacity(2 * bytes.len());
-    for &byte in bytes {
-        let is_line_start = text.is_empty() || text.ends_with('\n');
-        match byte {
-            b'\r' | b'\n' if !is_line_start => text.push('\n'),
-            b' ' | b'\t' if !is_line_start => text.push(' '),
-            b'!'..=b'~' => text.push(byte.into()),
-            // Blocks are ASCII, so this drops only byte-order marks, the zeros of UTF-16, and parts of comments.
-            _ => {}
-        }
-        // The previous file did not end with a newline.
-        if text.ends_with("----------BEGIN") {
-            text.insert(text.len() - "-----BEGIN".len(), '\n');
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
-    use encoding_rs::WINDOWS_1252;
+    use encoding_rs::{UTF_16BE, UTF_16LE, WINDOWS_1252};
 
     use super::*;
 
@@ -110,30 +95,28 @@ mod tests {
             assert!(decode_as(&bytes, WINDOWS_1252).is_ok());
             assert_eq!(into_text(bytes, UTF_8).unwrap(), TEXT);
         }
-        // UTF-16 that starts with an ASCII character is detected without a byte-order mark.
-        let bytes = utf16(u16::to_le_bytes, "SELECT 'é'");
-        assert_eq!(decode(&bytes).unwrap(), "SELECT 'é'");
         assert_eq!(decode(b"").unwrap(), "");
     }
 
-    proptest::proptest! {
-        #[test]
-        fn joined_pem_files_keep_every_block(files: Vec<(u8, bool, bool)>, comment: Vec<u8>) {
-            const BLOCK: &str = "-----BEGIN X-----\nQUJD\n-----END X-----";
-            let mut bytes = [&comment[..], b"\n"].concat();
-            for &(encoding, has_mark, has_newline) in &files {
-                let mark = if has_mark { "\u{feff}" } else { "" };
-                let end = if has_newline { "\n" } else { "" };
-                let file = format!("{mark}{BLOCK}{end}");
-                bytes.extend(match encoding % 3 {
-                    0 => file.into_bytes(),
-                    1 => utf16(u16::to_le_bytes, &file.replace('\n', "\r\n")),
-                    _ => utf16(u16::to_be_bytes, &file),
-                });
+    #[test]
+    fn utf16_without_a_mark_is_rejected_unless_it_is_named() {
+        // The second text is valid UTF-8, and does not begin with a NUL.
+        for text in ["SELECT 'é'", "名前\r\n1\r\n", TEXT] {
+            for (bytes, encoding) in [
+                (utf16(u16::to_le_bytes, text), UTF_16LE),
+                (utf16(u16::to_be_bytes, text), UTF_16BE),
+            ] {
+                for fallback in [UTF_8, WINDOWS_1252] {
+                    assert_eq!(
+                        decode_as(&bytes, fallback),
+                        Err(DecodeError::UnmarkedUtf16),
+                        "{text}"
+                    );
+                }
+                assert_eq!(decode_as(&bytes, encoding).unwrap(), text);
             }
-            let text = format!("\n{}", normalize_pem(&bytes));
-            assert_eq!(text.matches(&format!("\n{BLOCK}")).count(), files.len());
         }
+        assert_eq!(decode(b"id\na\0b\n").unwrap(), "id\na\0b\n");
     }
 
     #[test]

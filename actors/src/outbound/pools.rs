@@ -152,13 +152,9 @@ fn not_set_up(error: impl Error) -> Failure {
     Failure::new(0, Problem::NotSetUp)
 }
 
-#[expect(
-    deprecated,
-    reason = "ring lacks post-quantum algorithms, and its provider is installed here"
-)]
+#[expect(deprecated, reason = "its builder uses the installed provider")]
 fn load_tls() -> ClientConfig {
-    // Ignore the error: it only means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    orama_proto::tls::install_provider();
     ClientConfig::with_platform_verifier().unwrap_or_else(|error| {
         // A machine without certificates can still speak plain HTTP.
         tracing::warn!(%error, "no CA certificates are installed: functions cannot use https");

@@ -9,15 +9,6 @@ use crate::{authorizer, reader};
 pub(crate) const CASCADING_DROP: &str = "DROP TABLE would delete or change rows of another table";
 /// The start of a migration's error, before the names of the triggers.
 pub(crate) const LOST_TRIGGERS: &str = "the migration would lose triggers";
-/// The error of a migration or an import that an older member could not check.
-pub const SCHEMA_CHECKS_UNAVAILABLE: &str =
-    "migrations and counters are checked once all members run release 0.3.20; nothing was changed";
-/// The fields of a transaction that ask for those checks, as an older gateway rejects them.
-const UNKNOWN_CHECKS: [&str; 3] = [
-    "unknown field \"migration\"",
-    "unknown field \"counters\"",
-    "unknown field \"allow_trigger_loss\"",
-];
 
 /// An error of a statement that a caller reacts to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,8 +31,6 @@ pub enum SqlErrorKind<'a> {
     CascadingDrop,
     /// A migration rebuilds a table without its triggers. From its second line on, the message has their statements.
     LostTriggers,
-    /// The gateway or a member is too old to check a migration or to keep counters.
-    NoSchemaChecks,
 }
 
 impl<'a> SqlErrorKind<'a> {
@@ -57,10 +46,6 @@ impl<'a> SqlErrorKind<'a> {
             (authorizer::CHANGES | reader::CHANGES, _) => Some(Self::WriteInQuery),
             (CASCADING_DROP, _) => Some(Self::CascadingDrop),
             (LOST_TRIGGERS, _) => Some(Self::LostTriggers),
-            (SCHEMA_CHECKS_UNAVAILABLE, _) => Some(Self::NoSchemaChecks),
-            _ if UNKNOWN_CHECKS.iter().any(|it| detail.starts_with(it)) => {
-                Some(Self::NoSchemaChecks)
-            }
             _ if head.starts_with("error in ") => Some(Self::BrokenDependent),
             _ if is_duplicate && head.starts_with("table ") => Some(Self::TableExists),
             _ if is_duplicate => Some(Self::NameInUse),

@@ -21,7 +21,6 @@ mod golden;
 mod kv_and_r2_tables;
 mod meter;
 mod own_tables;
-mod platform_rows;
 mod points;
 mod raw;
 mod reader;
@@ -47,16 +46,16 @@ pub use dump::{
     with_arguments,
 };
 pub use durable_object_tables::ACTOR_PART_BYTES;
-pub use error_kind::{SCHEMA_CHECKS_UNAVAILABLE, SqlErrorKind};
+pub use error_kind::SqlErrorKind;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
-pub use platform_rows::{PlatformRows, restore_row_op};
 pub use reader::{Query, query_file};
 pub use restore::{
     Adoption, BackupDatabase, RecordedFile, Restore, RestoreError, RestoreFile, read_copy, restores,
 };
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
+pub use tokens::{is_comment, tokens_and_comments, unquoted};
 pub use workflow_tables::concerns_queue;
 pub use write_limit::{explain_limit_failure, rewrite_limit};
 pub use writer::{Applied, Item, Mark, rewrites};

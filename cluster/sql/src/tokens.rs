@@ -69,19 +69,29 @@ impl<'a> Tokens<'a> {
     }
     /// Skips whitespace and comments.
     pub(super) fn skip_space(&mut self) {
-        loop {
-            self.take_while(is_space);
-            if self.0.starts_with(b"--") {
-                self.take_while(|byte| byte != b'\n');
-            } else if self.0.starts_with(b"/*") {
-                let end = memchr::memmem::find(&self.0[2..], b"*/");
-                self.take(end.map_or(self.0.len(), |end| end + 4));
-            } else if self.0.starts_with(BYTE_ORDER_MARK) {
-                self.take(BYTE_ORDER_MARK.len());
-            } else {
-                break;
-            }
+        self.skip_whitespace();
+        while self.skip_comment() {
+            self.skip_whitespace();
         }
+    }
+    fn skip_whitespace(&mut self) {
+        self.take_while(is_space);
+        while self.0.starts_with(BYTE_ORDER_MARK) {
+            self.take(BYTE_ORDER_MARK.len());
+            self.take_while(is_space);
+        }
+    }
+    /// Returns whether there was a comment.
+    fn skip_comment(&mut self) -> bool {
+        if self.0.starts_with(b"--") {
+            self.take_while(|byte| byte != b'\n');
+        } else if self.0.starts_with(b"/*") {
+            let end = memchr::memmem::find(&self.0[2..], b"*/");
+            self.take(end.map_or(self.0.len(), |end| end + 4));
+        } else {
+            return false;
+        }
+        true
     }
     /// A quoted name or string. A doubled quote is an escape.
     fn quoted(&mut self, end: u8) -> Cow<'a, [u8]> {
@@ -162,5 +172,35 @@ impl<'a> Iterator for Tokens<'a> {
                 Token::Other(first)
             }
         })
+    }
+}
+
+/// The tokens and comments of a text as they are written, with their offsets.
+pub fn tokens_and_comments(sql: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut tokens = Tokens(sql.as_bytes());
+    std::iter::from_fn(move || {
+        tokens.skip_whitespace();
+        let start = sql.len() - tokens.0.len();
+        if !tokens.skip_comment() {
+            tokens.next()?;
+        }
+        Some((start, sql.get(start..sql.len() - tokens.0.len())?))
+    })
+}
+
+/// Whether an item of [`tokens_and_comments`] is a comment.
+pub fn is_comment(token: &str) -> bool {
+    token.starts_with("--") || token.starts_with("/*")
+}
+
+/// The name or text that a token stands for.
+pub fn unquoted(token: &str) -> String {
+    let inner = token
+        .get(1..token.len().saturating_sub(1))
+        .unwrap_or_default();
+    match token.get(..1) {
+        Some("[") => inner.to_owned(),
+        Some(quote @ ("\"" | "'" | "`")) => inner.replace(&quote.repeat(2), quote),
+        _ => token.to_owned(),
     }
 }

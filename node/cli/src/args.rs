@@ -10,8 +10,8 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 pub use self::db::{
-    ColumnType, CopyArgs, DbCommand, DbRestoreArgs, ImportArgs, MigrateArgs, ReadArgs,
-    StatementArgs,
+    ColumnType, CopyArgs, DbCommand, DbRestoreArgs, EncodingArgs, ImportArgs, MigrateArgs,
+    ReadArgs, StatementArgs,
 };
 pub use self::function::{
     DeadLetterFilterArgs, DeadLettersCommand, DeployAllArgs, DeployArgs, FunctionCommand,
@@ -319,7 +319,6 @@ pub enum AuthCommand {
         /// Token lifetime, at most 24h
         #[arg(
             long,
-            alias = "lives",
             value_name = "TIME",
             default_value = "15m",
             value_parser = operator::duration_up_to_a_day,

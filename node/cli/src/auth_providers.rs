@@ -40,7 +40,7 @@ pub enum IssuersCommand {
         #[arg(long, value_name = "CLAIM")]
         audience_claim: Option<String>,
         /// The JWKS URL, if the provider does not support OIDC discovery
-        #[arg(long, alias = "keys", value_name = "URL")]
+        #[arg(long, value_name = "URL")]
         jwks_url: Option<String>,
     },
     /// List the OIDC providers of the namespace

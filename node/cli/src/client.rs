@@ -1,17 +1,21 @@
 //! The HTTP client for a gateway. Redirects are not followed, so that a credential is sent to that gateway
 //! only.
 
+mod version_check;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::api::WhoAmI;
-use reqwest::header::HeaderMap;
+use orama_proto::cli_version::CliVersion;
+use reqwest::header::{HeaderMap, USER_AGENT};
 use reqwest::multipart::Form;
 use reqwest::{Method, RequestBuilder, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 
 use super::environments::normalized_url;
 use super::error::{ApiFailure, CliError, ConnectionFault, Result};
@@ -70,6 +74,9 @@ pub struct Client {
     base: Url,
     gateways: Gateways,
     token: Option<Token>,
+    version: CliVersion<'static>,
+    /// Set once the gateway's version has passed the check.
+    node_version: OnceCell<String>,
 }
 
 impl Client {
@@ -80,16 +87,13 @@ impl Client {
 
     pub fn with_fallbacks(base: Url, fallbacks: &[Url], token: Option<Token>) -> Result<Self> {
         let urls = [std::slice::from_ref(&base), fallbacks].concat();
-        // This fails only if a provider is installed already, which is fine.
-        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        orama_proto::tls::install_provider();
         let mut builder = reqwest::Client::builder()
             // A TLS proxy may offer HTTP/2, which cannot upgrade a request to a WebSocket.
             .http1_only()
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none())
-            .user_agent(concat!("orama-cli/", env!("CARGO_PKG_VERSION")));
+            .redirect(reqwest::redirect::Policy::none());
         if urls.iter().all(|url| url.scheme() == "http") {
             // Plain HTTP needs no system certificates. Reading them takes time and may fail.
             builder = builder.tls_certs_only([]);
@@ -105,6 +109,11 @@ impl Client {
             base,
             gateways: Gateways::new(&urls),
             token,
+            version: CliVersion {
+                version: env!("CARGO_PKG_VERSION"),
+                is_maintenance: false,
+            },
+            node_version: OnceCell::new(),
         })
     }
 
@@ -235,6 +244,7 @@ impl Client {
         writer: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
     ) -> Result<(u64, HeaderMap)> {
+        self.node_version().await?;
         let mut response = self
             .gateways
             .send(request)
@@ -285,16 +295,23 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> Result<RequestBuilder> {
-        let url = self.endpoint(path, query)?;
-        let request = self.http.request(method, url).timeout(CALL_TIMEOUT);
+        let request = self.anonymous_request(method, self.endpoint(path, query)?);
         Ok(match &self.token {
             Some(token) => request.bearer_auth(token.as_str()),
             None => request,
         })
     }
 
+    fn anonymous_request(&self, method: Method, url: Url) -> RequestBuilder {
+        self.http
+            .request(method, url)
+            .header(USER_AGENT, self.version.user_agent())
+            .timeout(CALL_TIMEOUT)
+    }
+
     /// Sends a request and returns its response without reading the body, for connections that stay open.
     pub(super) async fn open(&self, request: RequestBuilder) -> Result<reqwest::Response> {
+        self.node_version().await?;
         let response = self
             .gateways
             .send(request)
@@ -318,6 +335,11 @@ impl Client {
 
     /// Sends a request that [`Self::build_request`] built.
     pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response> {
+        self.node_version().await?;
+        self.send_unchecked(request).await
+    }
+
+    async fn send_unchecked(&self, request: RequestBuilder) -> Result<Response> {
         let response = self.gateways.send(request).await.map_err(|e| {
             if e.is_builder() {
                 CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))

@@ -180,7 +180,8 @@ async fn is_another_node_running(home: &Home, port: u16) -> Result<bool> {
     }
     let others = local.iter().flat_map(|local| &local.fallback_urls);
     let others = Vec::from_iter(others.filter_map(|url| base_url(url).ok()));
-    let client = Client::with_fallbacks(url, &others, Some(Token::new(key.api_key().to_owned())))?;
+    let client = Client::with_fallbacks(url, &others, Some(Token::new(key.api_key().to_owned())))?
+        .for_maintenance();
     let request = client.get(&["functions"], &[]);
     Ok(matches!(
         tokio::time::timeout(RESPONSE_TIMEOUT, request).await,

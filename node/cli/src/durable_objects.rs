@@ -3,6 +3,7 @@
 mod alarms;
 mod transfer;
 
+use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use orama_proto::Timestamp;
 use orama_proto::api::durable_objects::{
@@ -14,7 +15,6 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::output::{last_used, printable};
 use crate::table::Table;
-use crate::usage::mebibytes;
 use crate::{App, prompt};
 
 pub const CLASSES_PATH: [&str; 2] = ["durable-objects", "classes"];
@@ -167,8 +167,8 @@ async fn classes(app: &mut App, client: &Client, function: Option<&str>) -> Resu
     }
     app.out.line(format!(
         "\nThe namespace's objects use {} of {} ({}%).",
-        mebibytes(list.bytes),
-        mebibytes(list.limit_bytes),
+        ByteSize(list.bytes),
+        ByteSize(list.limit_bytes),
         list.bytes.saturating_mul(100) / list.limit_bytes.max(1)
     ))
 }

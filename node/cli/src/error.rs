@@ -41,7 +41,7 @@ impl From<Exit> for ExitCode {
 
 /// An error response from a gateway. The code is a string because other gateway versions may use unknown codes. A body
 /// that is not a JSON envelope is truncated and used as the message.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ApiFailure {
     pub status: u16,
     /// The error's code; empty when the response has none.

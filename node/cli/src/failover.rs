@@ -98,7 +98,10 @@ mod tests {
         let first = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let second = ScriptedGateway::start(vec![(200, "{}".into())]).await;
         let client = client(first.local_addr().unwrap(), &second);
-        tokio::spawn(async move { first.accept().await.unwrap().0.read_u8().await });
+        tokio::spawn(async move {
+            crate::scripted::pass_version_check(&first).await;
+            first.accept().await.unwrap().0.read_u8().await
+        });
         assert!(client.post(&["a"], &1).await.is_err());
         assert_eq!(client.post(&["a"], &1).await.unwrap().body, "{}");
     }

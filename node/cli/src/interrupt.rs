@@ -10,8 +10,6 @@ use super::error::{CliError, Result};
 pub enum Interrupt {
     /// Signals of the process.
     Signals([Signal; 3]),
-    /// No signals: the caller handles them.
-    Elsewhere,
     /// Signals of a test.
     #[cfg(test)]
     Scripted(mpsc::Receiver<()>),
@@ -60,7 +58,6 @@ impl Interrupt {
                     _ = hangup.recv() => {}
                 }
             }
-            Self::Elsewhere => std::future::pending().await,
             #[cfg(test)]
             Self::Scripted(receiver) => {
                 if receiver.recv().await.is_none() {

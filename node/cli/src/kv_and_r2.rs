@@ -61,6 +61,9 @@ pub enum ObjectCommand {
         store: String,
         /// A folder with a file for each key, or for KV a JSON file of `wrangler kv bulk`
         path: PathBuf,
+        /// The encoding of a JSON file
+        #[command(flatten)]
+        encoding: crate::args::EncodingArgs,
     },
 }
 
@@ -109,9 +112,13 @@ pub async fn run(app: &mut App, kind: StoreKind, command: ObjectCommand) -> Resu
             };
             (name(at.store), vec![entry])
         }
-        ObjectCommand::Import { store, path } => {
+        ObjectCommand::Import {
+            store,
+            path,
+            encoding,
+        } => {
             if kind == StoreKind::Kv && !path.is_dir() {
-                (name(store), entry::read_bulk_file(&path)?)
+                (name(store), entry::read_bulk_file(&path, encoding.get())?)
             } else {
                 (name(store), entry::read_folder(kind, &path, "")?)
             }

@@ -35,7 +35,6 @@ mod interrupt;
 mod key;
 mod kv_and_r2;
 mod logs;
-mod missing_route;
 mod new_file;
 pub mod node_settings;
 mod operators;

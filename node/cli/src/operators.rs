@@ -14,7 +14,6 @@ use super::App;
 use super::admin::{admin_client, print_confirmation};
 use super::args::lifetime;
 use super::error::{CliError, Result};
-use super::missing_route;
 use super::output::short_time;
 use super::prompt;
 use super::table::Table;
@@ -90,8 +89,7 @@ pub async fn run(app: &mut App, command: OperatorCommand) -> Result<()> {
 async fn create(app: &mut App, request: &CreateOperatorRequest) -> Result<()> {
     check_name(&request.name).map_err(|error| CliError::Usage(error.message))?;
     let (_, client) = admin_client(app)?;
-    let response = client.post(&PATH, request).await;
-    let response = missing_route::explain(&client, response).await?;
+    let response = client.post(&PATH, request).await?;
     let created: CreateOperatorResponse = response.parse()?;
     let text = format!(
         "Operator {:?} created.\nToken (shown only now): {}",
@@ -105,8 +103,7 @@ async fn list(app: &mut App, created_by: Option<&str>, since: Option<&str>) -> R
     let mut query = Vec::new();
     query.extend(created_by.map(|actor| ("created_by", actor)));
     query.extend(since.map(|time| ("since", time)));
-    let response = client.get(&PATH, &query).await;
-    let response = missing_route::explain(&client, response).await?;
+    let response = client.get(&PATH, &query).await?;
     app.out.response(&response, |out, list: OperatorList| {
         let mut table = Table::new(&[
             "NAME",
@@ -163,8 +160,7 @@ async fn revoke(app: &mut App, name: &str, force: bool) -> Result<()> {
     check_name(name).map_err(|error| CliError::Usage(error.message))?;
     let (_, client) = admin_client(app)?;
     prompt::confirm(app, force, &format!("Revoke operator {name:?}?")).await?;
-    let response = client.delete(&["admin", "operators", name]).await;
-    let response = missing_route::explain(&client, response).await?;
+    let response = client.delete(&["admin", "operators", name]).await?;
     print_confirmation(app, &response, format!("Operator {name:?} revoked."))?;
     app.out.progress(format_args!(
         "What it created stays valid. To review that, run `orama operator list` and `orama key list --all` with \

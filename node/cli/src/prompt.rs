@@ -3,6 +3,7 @@
 use std::io::{BufRead, IsTerminal, Read};
 use std::process::{Command, Stdio};
 
+use encoding_rs::UTF_8;
 use orama_proto::limits::SQL_STATEMENT_MAX_BYTES;
 use zeroize::Zeroizing;
 
@@ -93,14 +94,14 @@ fn echo(on: bool) -> bool {
 async fn line() -> Result<Zeroizing<String>> {
     let read = tokio::task::spawn_blocking(|| {
         let mut line = Zeroizing::new(String::new());
-        std::io::BufRead::read_line(&mut std::io::stdin().lock().take(LINE_MAX_BYTES), &mut line)
-            .map(|_| line)
+        crate::text::stdin_as_utf8(UTF_8, CREDENTIALS_MAX_BYTES, ToString::to_string)?
+            .take(LINE_MAX_BYTES)
+            .read_line(&mut line)
+            .map_err(CliError::file("cannot read", "stdin"))?;
+        Ok(line)
     });
-    match read.await {
-        Ok(Ok(line)) => Ok(line),
-        Ok(Err(e)) => Err(CliError::file("cannot read", "stdin")(e)),
-        Err(e) => Err(CliError::Failed(format!("cannot read stdin: {e}"))),
-    }
+    read.await
+        .map_err(|e| CliError::Failed(format!("cannot read stdin: {e}")))?
 }
 
 /// Reads the next line without its line end; `None` when there are no more. This blocks.
@@ -123,9 +124,12 @@ pub fn next_line(from: &mut impl BufRead) -> Result<Option<String>> {
             "it is longer than the limit of {SQL_STATEMENT_MAX_BYTES} bytes; `orama db import` takes longer ones from a file"
         )));
     }
-    String::from_utf8(line)
-        .map(Some)
-        .map_err(|_| CliError::Failed("it is not UTF-8".into()))
+    String::from_utf8(line).map(Some).map_err(|_| {
+        CliError::Failed(
+            "it is not UTF-8; if it uses a legacy encoding, name it (--encoding windows-1252)"
+                .into(),
+        )
+    })
 }
 
 /// Reads all of stdin, at most `limit` bytes.

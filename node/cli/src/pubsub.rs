@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::{SinkExt, StreamExt};
 use orama_proto::api::auth::{OpenTopic, OpenTopicList};
 use orama_proto::api::events::PublishRequest;
+use orama_proto::backoff::Backoff;
 use orama_proto::limits::MESSAGE_MAX_BYTES;
 use reqwest::Method;
 use serde::Deserialize;
@@ -102,10 +103,9 @@ async fn receive(app: &mut App, client: &Client, topic: &str) -> Result<()> {
     loop {
         let cause = print(app, &mut socket).await?;
         app.out.warn(format!("{cause}; reconnecting"));
-        let mut pause = RECONNECT_DELAY;
+        let mut backoff = Backoff::new(RECONNECT_DELAY, RECONNECT_DELAY_MAX);
         socket = loop {
-            sleep(pause).await;
-            pause = (pause * 2).min(RECONNECT_DELAY_MAX);
+            sleep(backoff.next_delay()).await;
             match open().await {
                 Ok(socket) => break socket,
                 Err(error) if error.exit() == Some(Exit::Unavailable) => {}
@@ -221,6 +221,7 @@ mod tests {
         let (mut app, out, err) = harness::app(home, global);
         let (interrupt, interrupts) = mpsc::channel(1);
         let gateway = async {
+            crate::scripted::pass_version_check(&listener).await;
             let message = json!({ "data": "b25l", "timestamp": 1, "topic": "t" });
             let dropped = json!({ "_orama": "pubsub.dropped", "topic": "t", "count": 3 });
             send(&listener, &[message.clone(), dropped]).await;

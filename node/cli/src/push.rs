@@ -156,12 +156,13 @@ fn token(argument: Option<String>, file: Option<PathBuf>) -> Result<Option<Strin
         (None, None) => return Ok(None),
     };
     let bytes = Zeroizing::new(bytes);
-    match std::str::from_utf8(&bytes).map(str::trim) {
-        Ok("") => Err(CliError::Usage(
+    let text = crate::text::decode(&bytes)
+        .map_err(|error| CliError::Failed(format!("the token is not text: {error}")))?;
+    match text.trim() {
+        "" => Err(CliError::Usage(
             "the token is empty; to clear a token, use --ntfy-token ''".into(),
         )),
-        Ok(token) => Ok(Some(token.to_owned())),
-        Err(_) => Err(CliError::Failed("the token is not text".into())),
+        token => Ok(Some(token.to_owned())),
     }
 }
 

@@ -2,11 +2,14 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
+
+const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Status and body.
 type ScriptedResponse = (u16, String);
@@ -31,15 +34,24 @@ impl Script {
     }
 }
 
-/// Returns the configured responses in order, and records the requests.
+/// Returns the configured responses in order, and records the requests. A client's check of the version
+/// is only counted.
 pub struct ScriptedGateway {
     pub url: String,
-    requests: Arc<Mutex<Vec<String>>>,
+    state: Arc<ServerState>,
 }
 
 impl ScriptedGateway {
     pub async fn start(responses: Vec<ScriptedResponse>) -> Self {
         Self::with_headers(responses, String::new()).await
+    }
+
+    pub async fn of_version(version: &'static str, responses: Vec<ScriptedResponse>) -> Self {
+        let script = Script {
+            responses: responses.into(),
+            reads: None,
+        };
+        Self::serve(script, String::new(), version).await
     }
 
     pub async fn with_headers(responses: Vec<ScriptedResponse>, headers: String) -> Self {
@@ -50,6 +62,7 @@ impl ScriptedGateway {
                 reads: None,
             },
             headers,
+            OWN_VERSION,
         )
         .await
     }
@@ -62,19 +75,24 @@ impl ScriptedGateway {
     ) -> Self {
         let responses = responses.into();
         let reads = Some(reads.into());
-        Self::serve(Script { responses, reads }, String::new()).await
+        Self::serve(Script { responses, reads }, String::new(), OWN_VERSION).await
     }
 
-    async fn serve(script: Script, headers: String) -> Self {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    async fn serve(script: Script, headers: String, version: &'static str) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let requests = Arc::new(Mutex::new(Vec::new()));
         let state = Arc::new(ServerState {
             script: Mutex::new(script),
             headers,
-            requests: Arc::clone(&requests),
+            version,
+            version_checks: AtomicUsize::new(0),
+            requests: Mutex::default(),
             finished: Notify::new(),
         });
+        let gateway = Self {
+            url,
+            state: Arc::clone(&state),
+        };
         tokio::spawn(async move {
             if state.script.lock().is_finished() {
                 return;
@@ -90,11 +108,15 @@ impl ScriptedGateway {
                 }
             }
         });
-        Self { url, requests }
+        gateway
     }
 
     pub fn requests(&self) -> Vec<String> {
-        self.requests.lock().clone()
+        self.state.requests.lock().clone()
+    }
+
+    pub fn version_checks(&self) -> usize {
+        self.state.version_checks.load(Ordering::Relaxed)
     }
 }
 
@@ -102,7 +124,9 @@ impl ScriptedGateway {
 struct ServerState {
     script: Mutex<Script>,
     headers: String,
-    requests: Arc<Mutex<Vec<String>>>,
+    version: &'static str,
+    version_checks: AtomicUsize,
+    requests: Mutex<Vec<String>>,
     finished: Notify,
 }
 
@@ -112,6 +136,10 @@ impl ServerState {
         // A client that only checks for a listener sends nothing.
         if request.is_empty() {
             return;
+        }
+        if request.contains("/v1/version ") && !request.contains("authorization:") {
+            self.version_checks.fetch_add(1, Ordering::Relaxed);
+            return write_version(socket, self.version).await;
         }
         let (response, finished) = {
             let mut script = self.script.lock();
@@ -124,15 +152,36 @@ impl ServerState {
             return;
         };
         self.requests.lock().push(request);
-        let headers = &self.headers;
-        let response = format!(
-            "HTTP/1.1 {status} X\r\nconnection: close\r\nx-request-id: hdr\r\nx-duration-ms: 7\r\n{headers}content-length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        // The client may have disconnected.
-        let _ = socket.write_all(response.as_bytes()).await;
-        let _ = socket.shutdown().await;
+        write_response(socket, status, &self.headers, &body).await;
     }
+}
+
+/// Responds to a client's check of the version, for a test that serves the other requests itself.
+pub async fn pass_version_check(listener: &TcpListener) {
+    let (mut socket, _) = listener.accept().await.unwrap();
+    read_request(&mut socket).await;
+    write_version(socket, OWN_VERSION).await;
+}
+
+async fn write_version(socket: TcpStream, version: &str) {
+    let body = serde_json::json!({
+        "version": version,
+        "commit": "abc",
+        "build_time": "unknown",
+        "started_at": "2026-01-31T09:00:00Z",
+        "uptime": "1s",
+    });
+    write_response(socket, 200, "", &body.to_string()).await;
+}
+
+async fn write_response(mut socket: TcpStream, status: u16, headers: &str, body: &str) {
+    let response = format!(
+        "HTTP/1.1 {status} X\r\nconnection: close\r\nx-request-id: hdr\r\nx-duration-ms: 7\r\n{headers}content-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    // The client may have disconnected.
+    let _ = socket.write_all(response.as_bytes()).await;
+    let _ = socket.shutdown().await;
 }
 
 /// Reads head and body as text.

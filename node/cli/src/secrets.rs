@@ -40,7 +40,11 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<()> {
             let text = format!("Secret \"{name}\" set successfully.");
             app.out.body_or_line(&response, text)
         }
-        SecretsCommand::Import { file, overwrite } => import::run(app, file, overwrite).await,
+        SecretsCommand::Import {
+            file,
+            overwrite,
+            encoding,
+        } => import::run(app, file, overwrite, encoding.get()).await,
         SecretsCommand::List { used } => {
             let client = app.client()?;
             let query: &[_] = if used { &[("used", "1")] } else { &[] };
@@ -93,7 +97,7 @@ fn parse_name(name: &str) -> Result<SecretName> {
 }
 
 fn read_value(value: Option<String>, from_file: Option<PathBuf>) -> Result<Zeroizing<String>> {
-    let bytes = match (value, from_file) {
+    let text = match (value, from_file) {
         (Some(_), Some(_)) => {
             return Err(CliError::Usage(
                 "give the value or --from-file, not both".into(),
@@ -106,23 +110,30 @@ fn read_value(value: Option<String>, from_file: Option<PathBuf>) -> Result<Zeroi
             ));
         }
         (Some(text), None) if text == "-" => {
-            let mut bytes = Zeroizing::new(prompt::stdin_bytes(SECRET_VALUE_MAX_BYTES)?);
+            let mut text = decoded(prompt::stdin_bytes(SECRET_VALUE_MAX_BYTES)?)?;
             // Remove the newline that `echo value |` adds.
-            bytes.pop_if(|last| *last == b'\n');
-            bytes.pop_if(|last| *last == b'\r');
-            bytes
+            for line_end in ['\n', '\r'] {
+                if text.ends_with(line_end) {
+                    text.pop();
+                }
+            }
+            text
         }
-        (Some(text), None) => Zeroizing::new(text.into_bytes()),
-        (None, Some(path)) => Zeroizing::new(prompt::file_bytes(&path, SECRET_VALUE_MAX_BYTES)?),
+        (Some(text), None) => Zeroizing::new(text),
+        (None, Some(path)) => decoded(prompt::file_bytes(&path, SECRET_VALUE_MAX_BYTES)?)?,
     };
-    if bytes.is_empty() {
+    if text.is_empty() {
         return Err(CliError::Usage("the value is empty".into()));
     }
-    match std::str::from_utf8(&bytes) {
-        Ok(text) => Ok(Zeroizing::new(text.to_owned())),
-        Err(_) => Err(CliError::Failed(
-            "the value is not UTF-8 text; encode binary values, for example with base64".into(),
-        )),
+    Ok(text)
+}
+
+fn decoded(bytes: Vec<u8>) -> Result<Zeroizing<String>> {
+    match crate::text::decode(&Zeroizing::new(bytes)) {
+        Ok(text) => Ok(Zeroizing::new(text.into_owned())),
+        Err(error) => Err(CliError::Failed(format!(
+            "the value is not text: {error}; encode binary values, for example with base64"
+        ))),
     }
 }
 
@@ -146,6 +157,8 @@ mod tests {
         ));
         assert!(matches!(value(None, None), Err(CliError::Usage(_))));
         assert!(value(Some(""), None).is_err());
+        std::fs::write(&file, b"\xff\xfex\0").unwrap();
+        assert_eq!(value(None, Some(&file)).unwrap(), "x");
         std::fs::write(&file, [0xff]).unwrap();
         let e = value(None, Some(&file)).unwrap_err().to_string();
         assert!(e.contains("UTF-8"), "{e}");

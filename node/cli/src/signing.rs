@@ -10,7 +10,6 @@ use orama_proto::credentials::Signed;
 use super::App;
 use super::admin::{admin_client, print_confirmation};
 use super::error::{CliError, Result};
-use super::missing_route;
 use super::output::short_time;
 use super::prompt;
 use super::storage::whole_seconds;
@@ -48,8 +47,7 @@ pub(super) async fn rotate(app: &mut App, args: RotateArgs) -> Result<()> {
         sign_after: args.sign_after,
     };
     let path = ["admin", "signing-keys", "rotate"];
-    let response = client.post(&path, &request).await;
-    let response = missing_route::explain(&client, response).await?;
+    let response = client.post(&path, &request).await?;
     app.out
         .response(&response, |out, rotation: SigningRotation| {
             out.line(rotation.message)?;
@@ -59,8 +57,7 @@ pub(super) async fn rotate(app: &mut App, args: RotateArgs) -> Result<()> {
 
 pub(super) async fn status(app: &mut App) -> Result<()> {
     let (_, client) = admin_client(app)?;
-    let response = client.get(&["admin", "signing-keys"], &[]).await;
-    let response = missing_route::explain(&client, response).await?;
+    let response = client.get(&["admin", "signing-keys"], &[]).await?;
     app.out.response(&response, |out, list: SigningKeyList| {
         out.table(&table(&list.keys), "No signing keys.")
     })
@@ -115,8 +112,9 @@ async fn revoke(app: &mut App, force: bool, route: &str, what: &str) -> Result<(
     let location = target.location();
     let question = format!("Revoke all {what} of {location}? This cannot be undone.");
     prompt::confirm(app, force, &question).await?;
-    let response = client.post(&["auth", route], &serde_json::json!({})).await;
-    let response = missing_route::explain(&client, response).await?;
+    let response = client
+        .post(&["auth", route], &serde_json::json!({}))
+        .await?;
     print_confirmation(app, &response, format!("All {what} revoked."))
 }
 

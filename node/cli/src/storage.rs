@@ -63,7 +63,7 @@ pub enum StorageCommand {
         #[arg(long = "type", value_name = "TYPE")]
         content_type: Option<String>,
         /// URL lifetime, such as 1h or 7d [default: as long as the file exists]
-        #[arg(long, alias = "lives", value_name = "TIME", value_parser = whole_seconds)]
+        #[arg(long, value_name = "TIME", value_parser = whole_seconds)]
         expires_in: Option<u64>,
     },
     /// Invalidate all signed URLs of the namespace's files

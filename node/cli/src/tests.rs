@@ -35,42 +35,6 @@ fn every_command_and_argument_has_help() {
     assert!(command_count > 40, "{command_count}");
 }
 
-#[test]
-fn old_flag_names_are_hidden_aliases() {
-    let parse = |line: String| {
-        let words = ["orama"].into_iter().chain(line.split(' '));
-        Cli::try_parse_from(words).map(|cli| format!("{cli:?}"))
-    };
-    for (command, old, new, value) in [
-        ("auth token ada", "--lives", "--expires-in", " 1h"),
-        ("key create", "--lives", "--expires-in", " 90d"),
-        ("storage url CID", "--lives", "--expires-in", " 7d"),
-        ("db import a.csv --table a", "--in-parts", "--chunked", ""),
-        (
-            "node recover --yes",
-            "--lose",
-            "--accept-data-loss",
-            " data-2",
-        ),
-        (
-            "auth issuers add a b --audience c",
-            "--keys",
-            "--jwks-url",
-            " https://x.test",
-        ),
-    ] {
-        let parse_with = |flag: &str| parse(format!("{command} {flag}{value}")).unwrap();
-        assert_eq!(parse_with(old), parse_with(new), "{command} {old}");
-        assert_ne!(
-            parse_with(old),
-            parse(command.to_owned()).unwrap(),
-            "{command} {old}"
-        );
-        let help = parse(format!("{command} --help")).unwrap_err().to_string();
-        assert!(help.contains(new) && !help.contains(old), "{help}");
-    }
-}
-
 #[tokio::test]
 async fn every_shell_can_complete_commands() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {

@@ -1,41 +1,45 @@
-//! Text input of the CLI: decoding of files, and of lines from a pipe.
+//! Text input of the CLI: decoding of data files, and of lines from a pipe.
 
-use std::io::{BufRead, Cursor, Read};
+use std::io::{BufRead, Cursor, IsTerminal};
 
-use encoding_rs::UTF_8;
+use encoding_rs::{Encoding, UTF_8};
 pub use orama_proto::text::{DecodeError, decode, into_text};
 
-/// A hint for files in a code page.
-pub const ENCODING_HINT: &str =
-    "if it uses a legacy encoding, name it (--encoding windows-1252), or save it as UTF-8";
+use crate::error::{CliError, Result};
+use crate::prompt::stdin_bytes;
 
-/// Reads piped text line by line as it arrives. UTF-16 is read to its end first, at most `limit` bytes, because
-/// its lines cannot be found otherwise.
-pub fn lines(mut from: impl BufRead + 'static, limit: u64) -> std::io::Result<Box<dyn BufRead>> {
-    let mut head = Vec::new();
-    from.by_ref().take(2).read_to_end(&mut head)?;
-    if !matches!(head[..], [0xff, 0xfe] | [0xfe, 0xff]) {
-        return Ok(Box::new(Cursor::new(head).chain(from)));
+/// Describes the error of a command that has `--encoding`.
+pub(crate) fn with_encoding_hint(error: &DecodeError) -> String {
+    match error {
+        DecodeError::NotUtf8 { .. } => {
+            format!(
+                "{error}; if it uses a legacy encoding, name it (--encoding windows-1252), or save it as UTF-8"
+            )
+        }
+        DecodeError::UnmarkedUtf16 => format!("{error}, or name it (--encoding utf-16le)"),
+        DecodeError::InvalidEncoding(_) => error.to_string(),
     }
-    from.take(limit).read_to_end(&mut head)?;
-    let text = into_text(head, UTF_8).map_err(std::io::Error::other)?;
-    Ok(Box::new(Cursor::new(text)))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn piped_utf8_and_utf16_are_read_as_lines() {
-        let read = |bytes: Vec<u8>| -> Vec<String> {
-            let lines = lines(Cursor::new(bytes), 1 << 20).unwrap().lines();
-            lines.map(Result::unwrap).collect()
-        };
-        assert_eq!(read(b"a\nb".to_vec()), ["a", "b"]);
-        let utf16 = "\u{feff}a\nb".encode_utf16().flat_map(u16::to_le_bytes);
-        assert_eq!(read(utf16.collect()), ["a", "b"]);
-        assert!(read(Vec::new()).is_empty());
-        assert_eq!(read(b"a".to_vec()), ["a"]);
+/// Returns stdin as UTF-8. A terminal, and a pipe that begins like plain UTF-8, are read as their lines arrive. Other
+/// input is decoded as a whole, so that it is rejected before its first line is used. This blocks.
+pub(crate) fn stdin_as_utf8(
+    encoding: &'static Encoding,
+    limit: usize,
+    describe: fn(&DecodeError) -> String,
+) -> Result<Box<dyn BufRead>> {
+    let mut stdin = std::io::stdin().lock();
+    if stdin.is_terminal() {
+        return Ok(Box::new(stdin));
     }
+    let head = stdin
+        .fill_buf()
+        .map_err(CliError::file("cannot read", "stdin"))?;
+    if encoding == UTF_8 && head.iter().take(2).all(|byte| matches!(byte, 1..0x80)) {
+        return Ok(Box::new(stdin));
+    }
+    drop(stdin);
+    let text = into_text(stdin_bytes(limit)?, encoding)
+        .map_err(|error| CliError::Failed(format!("stdin: {}", describe(&error))))?;
+    Ok(Box::new(Cursor::new(text)))
 }

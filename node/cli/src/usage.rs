@@ -1,5 +1,6 @@
 //! `orama namespace usage`: the disk usage of namespaces now, or their usage in a month.
 
+use bytesize::ByteSize;
 use clap::Args;
 use orama_proto::api::UsageList;
 use orama_proto::api::usage::{Month, UsagePeriod, UsageReport, UsageRow};
@@ -139,9 +140,9 @@ fn table(report: &UsageReport) -> Table {
             format!("{:.1} GiB-s", counts.memory_mib_millis as f64 / 1024e3),
             seconds(counts.sql_micros),
             counts.messages.to_string(),
-            mebibytes(counts.bytes_in),
-            mebibytes(counts.bytes_out),
-            mebibytes(row.database_bytes + row.file_bytes + row.module_bytes),
+            ByteSize(counts.bytes_in).to_string(),
+            ByteSize(counts.bytes_out).to_string(),
+            ByteSize(row.database_bytes + row.file_bytes + row.module_bytes).to_string(),
         ]);
     }
     table
@@ -168,11 +169,11 @@ async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<()> {
     for namespace in &list.namespaces {
         table.row([
             namespace.name.clone(),
-            mebibytes(namespace.total()),
-            mebibytes(namespace.database_bytes),
-            mebibytes(namespace.file_bytes),
-            mebibytes(namespace.module_bytes),
-            mebibytes(namespace.record_bytes),
+            ByteSize(namespace.total()).to_string(),
+            ByteSize(namespace.database_bytes).to_string(),
+            ByteSize(namespace.file_bytes).to_string(),
+            ByteSize(namespace.module_bytes).to_string(),
+            ByteSize(namespace.record_bytes).to_string(),
         ]);
     }
     if !list.silent.is_empty() {
@@ -182,10 +183,6 @@ async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<()> {
         ));
     }
     app.out.table(&table, "No namespaces.")
-}
-
-pub fn mebibytes(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use orama_proto::api::workflows::{
     RetryRunRequest, RunDetails, RunList, RunRetried, RunStarted, RunStatus, WorkflowRun,
     WorkflowStep,
 };
+use orama_proto::backoff::Backoff;
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
 use serde_json::Value;
 
@@ -203,10 +204,9 @@ async fn report_start(
 /// # Errors
 /// Also fails if the run has failed or was cancelled.
 async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<()> {
-    let mut pause = POLL_FIRST;
+    let mut backoff = Backoff::new(POLL_FIRST, POLL_MAX);
     loop {
-        tokio::time::sleep(pause).await;
-        pause = POLL_MAX.min(pause * 2);
+        tokio::time::sleep(backoff.next_delay()).await;
         let response = match client.get(&["runs", id], &[]).await {
             // Keep polling: a rate limit delays the run too, but does not fail it.
             Err(CliError::Api(failure)) if failure.code == "RATE_LIMITED" => continue,

@@ -112,9 +112,7 @@ async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
         "https://{host}:{port}/apis/apps/v1/namespaces/{}/statefulsets/{statefulset}",
         namespace.trim()
     );
-    // This fails only if a provider is installed already, which is fine.
-    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    orama_proto::tls::install_provider();
     let client = reqwest::Client::builder()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())

@@ -9,9 +9,10 @@ use actix_web::error::PayloadError;
 use actix_web::http::header::{CONTENT_LENGTH, HeaderMap, HeaderValue, TRANSFER_ENCODING, UPGRADE};
 use actix_web::http::{ConnectionType, Method};
 use bytes::{Bytes, BytesMut};
+use bytesize::ByteSize;
 use futures::{Stream, StreamExt};
 use orama_actors::invoke::{Bodies, Share};
-use orama_proto::limits::{KIB, MIB};
+use orama_proto::limits::KIB;
 use orama_proto::{ApiError, ErrorCode};
 use serde::Deserialize;
 use tokio::time::timeout;
@@ -294,17 +295,9 @@ pub(super) fn too_slow(waited: Duration) -> ApiError {
     ))
 }
 
-/// Formats a size in the largest unit that divides it.
+/// Formats a limit as the manual does, followed by its exact value.
 pub(super) fn size(bytes: usize) -> String {
-    match bytes {
-        _ if bytes >= MIB && bytes.is_multiple_of(MIB) => {
-            format!("{} MiB ({bytes} bytes)", bytes / MIB)
-        }
-        _ if bytes >= KIB && bytes.is_multiple_of(KIB) => {
-            format!("{} KiB ({bytes} bytes)", bytes / KIB)
-        }
-        _ => format!("{bytes} bytes"),
-    }
+    format!("{} ({bytes} bytes)", ByteSize(bytes as u64)).replace(".0 ", " ")
 }
 
 /// The error for a body that did not arrive completely.

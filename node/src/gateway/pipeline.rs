@@ -5,6 +5,7 @@
 
 mod backend;
 mod caller;
+mod cli_version;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -264,6 +265,10 @@ impl<B: Backend> Pipeline<B> {
             route: Some(index),
             pattern: route.pattern,
         };
+        if let Err(error) = cli_version::check(&request, route) {
+            body::drain(&mut body).await;
+            return Err(error);
+        }
         // The route decides, so that no spelling of the path matters.
         if route.pattern.starts_with("/v1/admin/") && request.extensions().contains::<PublicPort>()
         {

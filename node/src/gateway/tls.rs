@@ -10,7 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{Decode, Reader, SliceReader, Tag, Tagged};
 use orama_proto::limits::MIB;
-use orama_proto::text;
+use orama_proto::tls::{self, PemError};
 use parking_lot::RwLock;
 use prometheus::{Gauge, IntCounter, IntGauge, Registry};
 use rustls::ServerConfig;
@@ -43,6 +43,8 @@ pub enum TlsError {
     Read(&'static str, io::Error),
     #[error("--tls-cert must be a PEM file with a chain of X.509 v3 certificates")]
     Certificate,
+    #[error("--tls-cert must be a PEM file with a chain of X.509 v3 certificates: {0}")]
+    Pem(#[from] PemError),
     #[error("--tls-key must be a PEM file with an unencrypted private key")]
     Key,
     #[error(
@@ -142,14 +144,18 @@ impl Identity {
     fn load((chain, key): &(PathBuf, PathBuf)) -> Result<Self, TlsError> {
         let chain = read(chain).map_err(|error| TlsError::Read("--tls-cert", error))?;
         let key = read(key).map_err(|error| TlsError::Read("--tls-key", error))?;
-        let chain = certificates(&chain).ok_or(TlsError::Certificate)?;
+        let chain = tls::certificates(&chain)?;
         let validity = chain
             .first()
             .and_then(|leaf| validity(leaf).ok())
             .ok_or(TlsError::Certificate)?;
+        let key = Zeroizing::new(
+            tls::decode_pem(&key)
+                .map_err(|_| TlsError::Key)?
+                .into_owned(),
+        );
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| TlsError::Key)?;
-        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = tls::provider();
         let loaded = provider.key_provider.load_private_key(key.clone_key());
         loaded.map_err(|_| TlsError::UnsupportedKey)?;
         let mut config = ServerConfig::builder_with_provider(provider.into())
@@ -165,19 +171,10 @@ impl Identity {
     }
 }
 
-fn read(path: &Path) -> io::Result<Zeroizing<String>> {
+fn read(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::new());
     File::open(path)?.take(MIB as u64).read_to_end(&mut bytes)?;
-    Ok(text::normalize_pem(&bytes).into())
-}
-
-/// All certificates of a PEM text, or `None` if one is unreadable.
-fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    // The parser skips a block whose first line is damaged, or has a label such as `TRUSTED CERTIFICATE`.
-    let is_boundary = |line: &&str| line.starts_with('-') && line.contains("CERTIFICATE-");
-    let boundaries = pem.lines().filter(is_boundary).count();
-    chain.ok().filter(|chain| 2 * chain.len() == boundaries)
+    Ok(bytes)
 }
 
 /// The validity period of an X.509 v3 certificate (RFC 5280, section 4.1).

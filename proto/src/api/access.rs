@@ -142,7 +142,7 @@ pub struct RestoredNamespace {
     /// A new API key, shown only once. Absent if the API keys in the backup are valid on this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
-    /// Always true: the database is sent as a file.
+    /// Always true. The CLI of release 0.3.23 reads it.
     #[serde(default)]
     pub accepts_database_file: bool,
 }

@@ -4,13 +4,12 @@ use super::commands::{version_7, wrapped};
 use super::{check_record, namespace};
 use crate::backup::{
     BACKUP_VERSION, ChunkId, FunctionRecord, Manifest, NamespaceBackup, NamespaceRecord,
-    PlatformRow, PlatformRows, StoredFile, VersionRecord,
+    StoredFile, VersionRecord,
 };
 use crate::command::ApiKeyRecord;
 use crate::function::FunctionStatus;
 use crate::golden::Golden;
 use crate::sealed::SealedValue;
-use crate::sql::SqlValue;
 use crate::trigger::{TriggerRecord, TriggerSource};
 use crate::{SecretName, Timestamp};
 
@@ -73,18 +72,6 @@ fn golden_records_of_backups() {
         bytes: 300,
         pinned: true,
     }];
-    let rows = PlatformRows {
-        rows: vec![PlatformRow {
-            table: "_orama_triggers".into(),
-            values: vec![
-                SqlValue::Null,
-                SqlValue::Integer(300),
-                SqlValue::Real(0.5),
-                SqlValue::Text("a".into()),
-                SqlValue::Blob(vec![1]),
-            ],
-        }],
-    };
     check_record(&mut golden, "cluster-keys", BACKUP_VERSION, &wrapped("b1"));
     check_record(&mut golden, "namespace-record", BACKUP_VERSION, &record);
     check_record(&mut golden, "namespace", BACKUP_VERSION, &backup);
@@ -106,5 +93,4 @@ fn golden_records_of_backups() {
         });
     }
     check_record(&mut golden, "files", BACKUP_VERSION, &files);
-    check_record(&mut golden, "own-rows", BACKUP_VERSION, &rows);
 }

@@ -17,8 +17,12 @@ cp first/key mismatched/key
 truncate -s -100 truncated/crt
 for file in crt key; do sed 's/$/\r/' "second/$file" | iconv -t UTF-16 >"windows/$file"; done
 issue p521 10 -newkey ec -pkeyopt ec_paramgen_curve:P-521
-# Two files with byte-order marks, and the Latin-1 name that `openssl pkcs12` prints.
-issue joined 30 "${ec[@]}"
-printf '\xef\xbb\xbf%s\n' "$(openssl x509 -in joined/crt)" "$(cat ca.crt)" >joined/crt
-printf 'Bag Attributes\n    friendlyName: caf\xe9\n%s\n' "$(cat joined/key)" >joined/key
+# The Latin-1 name that `openssl pkcs12` prints.
+issue accents 30 "${ec[@]}"
+for file in crt key; do
+  printf 'Bag Attributes\n    friendlyName: caf\xe9\n%s\n' "$(cat "accents/$file")" >"accents/$file"
+done
+# Two files with byte-order marks. A parser would skip the second.
+cp -r first joined
+printf '\xef\xbb\xbf%s\n' "$(openssl x509 -in first/crt)" "$(cat ca.crt)" >joined/crt
 ln -s first live

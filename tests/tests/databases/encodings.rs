@@ -3,7 +3,7 @@
 use orama_tests::{Node, Orama, guests, master_key};
 use serde_json::json;
 
-/// Encodes a text in each way that can be detected automatically.
+/// Encodes a text in each way that needs no `--encoding`.
 fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let marked = format!("\u{feff}{text}");
     let units = || marked.encode_utf16();
@@ -57,6 +57,59 @@ async fn sql_files_are_read_in_every_supported_encoding() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn data_without_a_mark_needs_its_encoding_named() {
+    let node = Node::start().await;
+    let orama = Orama::for_tenant(&node.tenant("named").await);
+    orama.ok(&["db", "exec", "CREATE TABLE t(a TEXT)"]).await;
+    let insert = "INSERT INTO t VALUES('café');\r\n";
+    // Each command gets the file both by its name and on stdin.
+    let run = async |args: &[&str]| {
+        let file = std::fs::File::open(orama.home().join("in.sql")).unwrap();
+        orama
+            .command(orama.home(), args)
+            .stdin(file)
+            .output()
+            .await
+            .unwrap()
+    };
+    for (command, text) in [
+        ("db import in.sql", insert),
+        ("db import in.csv --table t", "a\r\ncafé\r\n"),
+        ("db shell", insert),
+        ("db exec -", insert),
+        ("secrets import in.csv --overwrite", "A=café\r\n"),
+        ("kv import store in.csv", r#"{"a": "café"}"#),
+    ] {
+        let latin: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (encoding, bytes) in [("windows-1252", latin), ("utf-16le", utf16)] {
+            for name in ["in.sql", "in.csv"] {
+                std::fs::write(orama.home().join(name), &bytes).unwrap();
+            }
+            let mut args = Vec::from_iter(command.split(' '));
+            let rejected = run(&args).await;
+            let has_hint = String::from_utf8_lossy(&rejected.stderr)
+                .contains(&format!("--encoding {encoding}"));
+            assert!(
+                !rejected.status.success() && has_hint,
+                "{command}: {rejected:?}"
+            );
+            args.extend(["--encoding", encoding]);
+            let accepted = run(&args).await;
+            assert!(accepted.status.success(), "{command}: {accepted:?}");
+        }
+    }
+    let rows = orama
+        .json(&["db", "query", "SELECT a, count(*) AS n FROM t GROUP BY a"])
+        .await;
+    assert_eq!(rows["items"], json!([{"a": "café", "n": 8}]));
+    assert_eq!(
+        orama.ok(&["kv", "get", "store", "a"]).await.trim_end(),
+        "café"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn manifests_inputs_tokens_and_settings_are_read_in_every_supported_encoding() {
     let settings = "# Zürich\nlog: info\n";
     let key = format!("{}\n", master_key("k1"));
@@ -82,6 +135,15 @@ async fn manifests_inputs_tokens_and_settings_are_read_in_every_supported_encodi
         let orama = Orama::new()
             .env("ORAMA_API_URL", tenant.url())
             .env("ORAMA_TOKEN_FILE", token);
+        let key_file = std::fs::File::open(dir.path().join("token")).unwrap();
+        let other = Orama::new().env("ORAMA_API_URL", tenant.url());
+        let login = other
+            .command(other.home(), &["auth", "login"])
+            .stdin(key_file)
+            .output()
+            .await
+            .unwrap();
+        assert!(login.status.success(), "{encoding}: {login:?}");
         file("function.wasm", &guests::echo());
         file(
             "function.yaml",

@@ -93,7 +93,7 @@ async fn chunked_csv_import_resumes_after_an_error() {
         "people.csv",
         "--table",
         "people",
-        "--in-parts",
+        "--chunked",
     ];
     let rejected = orama.run(&import).await.expect_code(1);
     assert!(

@@ -292,25 +292,14 @@ async fn concurrent_builds_of_one_project_are_serialized() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn build_works_without_a_writable_home() {
+async fn build_without_a_writable_home_shows_the_compilers_error() {
     let orama = Orama::new();
     let dir = project(&orama, "homeless", "go").await;
-    // The program has no imports, so that it builds quickly with an empty Go cache.
-    let code = "package main\n\nfunc main() { println(\"Hello\") }\n";
-    fs::write(dir.join("function.go"), code).unwrap();
-    for expected in ["Built ", "up to date"] {
-        // Not even root can create a directory below /dev/null.
-        let mut command = orama.command(&dir, &["function", "build"]);
-        command
-            .env("HOME", "/dev/null")
-            .env("ORAMA_HOME", "/dev/null/.orama")
-            .env("TMPDIR", orama.home())
-            .env_remove("GOCACHE");
-        let output = command.output().await.unwrap();
-        let printed = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{printed}");
-        let printed = String::from_utf8_lossy(&output.stdout);
-        assert!(printed.contains(expected), "{printed}");
-    }
-    assert!(module_contains(&dir, "Hello"));
+    // Not even root can create a directory below /dev/null.
+    let mut command = orama.command(&dir, &["function", "build"]);
+    command.env("HOME", "/dev/null").env_remove("GOCACHE");
+    let output = command.output().await.unwrap();
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(6), "{printed}");
+    assert!(printed.contains("/dev/null/.cache"), "{printed}");
 }

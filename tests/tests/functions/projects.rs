@@ -273,8 +273,8 @@ async fn the_printed_address_of_a_public_function_works_for_anyone() {
     assert!(body.contains("Hello, World!"), "{output:?}");
 }
 
-/// Starts a proxy to the node. It holds responses back until `open` is true, and stops reading after `limit` request
-/// bytes.
+/// Starts a proxy to the node. After the check of the version, it holds responses back until `open` is true, and stops
+/// reading after `limit` request bytes.
 async fn stalling_proxy(node: &Node, limit: usize) -> (String, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -287,6 +287,16 @@ async fn stalling_proxy(node: &Node, limit: usize) -> (String, watch::Sender<boo
                 let (mut from_client, mut to_client) = client.into_split();
                 let (mut from_node, mut to_node) =
                     TcpStream::connect(node).await.unwrap().into_split();
+                let mut buffer = [0; 4096];
+                let peeked = from_client.peek(&mut buffer).await.unwrap();
+                if buffer[..peeked].starts_with(b"GET /v1/version ") {
+                    // The request and the response each have one segment.
+                    let n = from_client.read(&mut buffer).await.unwrap();
+                    to_node.write_all(&buffer[..n]).await.unwrap();
+                    let n = from_node.read(&mut buffer).await.unwrap();
+                    // The client may have been interrupted.
+                    let _ = to_client.write_all(&buffer[..n]).await;
+                }
                 tokio::spawn(async move {
                     let mut buffer = vec![0; 64 * 1024];
                     let mut read = 0;

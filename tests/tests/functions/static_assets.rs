@@ -305,8 +305,8 @@ async fn signed_file_urls_need_no_credential() {
     assert_eq!(unsigned(by_function), unsigned(&svg));
     get(&node, SHOP_HOST, by_function, "").await.expect(200);
 
-    let hour_url = url(&["--lives", "1h"]).await;
-    let expiring_url = url(&["--lives", "1s"]).await;
+    let hour_url = url(&["--expires-in", "1h"]).await;
+    let expiring_url = url(&["--expires-in", "1s"]).await;
     let file = get(&node, SHOP_HOST, &hour_url, "").await.expect(200);
     assert!(
         file.header("cache-control")

@@ -5,6 +5,7 @@ mod api_keys;
 mod audit;
 mod cache;
 mod cli;
+mod cli_versions;
 mod console;
 mod console_api;
 mod console_port;

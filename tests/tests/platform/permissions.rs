@@ -102,7 +102,12 @@ async fn key_scopes_apply_to_its_tokens_and_survive_a_restore() {
     deployer.deploy(Deploy::new("open", &module)).await;
     let internal = Deploy::new("inner", &module).metadata("is_internal", json!(true));
     deployer.deploy(internal).await;
-    let caller = scoped_key(&node, &shop, &["--scope", "invoke,read", "--lives", "1d"]).await;
+    let caller = scoped_key(
+        &node,
+        &shop,
+        &["--scope", "invoke,read", "--expires-in", "1d"],
+    )
+    .await;
     Orama::for_tenant(&shop)
         .ok(&["pubsub", "allow", "news"])
         .await;
@@ -170,7 +175,7 @@ async fn key_expiry_also_expires_its_tokens_and_sockets() {
     let mut seconds = 1;
     let (key, token, mut socket) = loop {
         seconds *= 2;
-        let key = scoped_key(&node, &shop, &["--lives", &seconds.to_string()]).await;
+        let key = scoped_key(&node, &shop, &["--expires-in", &seconds.to_string()]).await;
         let socket = listen(&key, "t").await.unwrap();
         let created = key.call(Method::POST, "/v1/auth/token", "").await.json();
         if let Some(token) = created["access_token"].as_str() {

@@ -171,11 +171,11 @@ async fn bad_files_keep_the_old_certificate() {
 }
 
 #[tokio::test]
-async fn joined_files_with_marks_and_accents_serve_the_whole_chain() {
+async fn files_with_accents_in_their_comments_serve_the_whole_chain() {
     let files = Files::new().await;
-    files.install("joined").await;
+    files.install("accents").await;
     let node = files.node().start().await;
-    files.await_served(&node, "joined").await;
+    files.await_served(&node, "accents").await;
     let show = format!("openssl s_client -showcerts -connect {}", node.addr());
     let shown = files.sh(&format!("{show} </dev/null || true")).await;
     assert_eq!(shown.matches("BEGIN CERTIFICATE").count(), 2, "{shown}");
@@ -193,6 +193,7 @@ async fn bad_files_prevent_the_start_unless_they_only_expired() {
         (with("ORAMA_TLS_KEY", "p521/key"), "P-256 or P-384"),
         (with("ORAMA_TLS_KEY", "first/crt"), "--tls-key must be"),
         (with("ORAMA_TLS_CERT", "first/key"), "--tls-cert must be"),
+        (with("ORAMA_TLS_CERT", "joined/crt"), "byte-order mark"),
     ] {
         let stderr = node.try_start().await.err().unwrap().stderr;
         assert!(stderr.contains(expected), "{stderr}");

@@ -45,7 +45,7 @@ async fn migrations_are_chosen_ordered_and_recognised_as_in_wrangler() {
     let dir = fresh.home();
     configure(
         &fresh,
-        "migrations_dir = './db/'\nmigrations_table = 'Schema History'\nmigrations_pattern = 'db/**/!(reset*).sql'",
+        "migrations_dir = './db/'\nmigrations_table = 'Schema History'\nmigrations_pattern = 'db/**/[!r]*.sql'",
     );
     let first = "DROP TABLE IF EXISTS log; CREATE TABLE log(name); PRAGMA optimize;";
     write(&fresh, "db/1_init.sql", first);

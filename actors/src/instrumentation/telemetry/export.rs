@@ -59,9 +59,7 @@ pub(super) fn start<T: Entry>(
 }
 
 fn client(target: &Target) -> Result<Client, Box<dyn Error>> {
-    // Fails only when a provider is installed already.
-    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    orama_proto::tls::install_provider();
     let mut headers = target.headers.clone();
     let protobuf = HeaderValue::from_static("application/x-protobuf");
     headers.insert(CONTENT_TYPE, protobuf);
@@ -79,8 +77,11 @@ fn client(target: &Target) -> Result<Client, Box<dyn Error>> {
         _ if target.url.scheme() == "http" => builder.tls_certs_only([]),
         Some(path) => {
             let pem = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
-            let pem = orama_proto::text::normalize_pem(&pem);
-            builder.tls_certs_only(Certificate::from_pem_bundle(pem.as_bytes())?)
+            let chain =
+                orama_proto::tls::certificates(&pem).map_err(|error| format!("{path}: {error}"))?;
+            let roots: Result<Vec<_>, _> =
+                chain.iter().map(|der| Certificate::from_der(der)).collect();
+            builder.tls_certs_only(roots?)
         }
         None => builder,
     };

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use encoding_rs::Encoding;
+use encoding_rs::{Encoding, UTF_8};
 use orama_proto::Timestamp;
 use orama_proto::quantities::parse_duration;
 
@@ -45,6 +45,9 @@ pub enum DbCommand {
         /// The read consistency
         #[command(flatten)]
         read: ReadArgs,
+        /// The encoding of a script
+        #[command(flatten)]
+        encoding: EncodingArgs,
     },
     /// Import an SQL script (FILE.sql), an SQLite database (FILE.db) or a CSV file (FILE.csv)
     ///
@@ -104,7 +107,7 @@ pub enum DbCommand {
     /// their --erasure-deadline. Backups are not changed.
     Scrub {
         /// Skip the confirmation prompt
-        #[arg(long, short, alias = "force")]
+        #[arg(long, short)]
         yes: bool,
     },
 }
@@ -189,7 +192,7 @@ pub struct DbRestoreArgs {
     #[arg(long = "table", value_name = "NAME")]
     pub tables: Vec<String>,
     /// Skip the confirmation prompt
-    #[arg(long, short, alias = "force")]
+    #[arg(long, short)]
     pub yes: bool,
 }
 
@@ -232,9 +235,9 @@ pub struct ImportArgs {
     /// Validate the file without importing it
     #[arg(long)]
     pub dry_run: bool,
-    /// The character encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252
-    #[arg(long, value_name = "NAME", value_parser = encoding)]
-    pub encoding: Option<&'static Encoding>,
+    /// The encoding of the file
+    #[command(flatten)]
+    pub encoding: EncodingArgs,
     /// The CSV delimiter, such as ';' or tab [default: detected]
     #[arg(long, value_name = "CHARACTER", value_parser = separator, requires = "table")]
     pub separator: Option<char>,
@@ -243,7 +246,7 @@ pub struct ImportArgs {
     pub skip_lines: Option<usize>,
     /// Commit rows to an existing table in short transactions, so that other writers wait less; the import is then not
     /// atomic. Always on for more than 500,000 CSV rows. With --replace, the table is dropped first
-    #[arg(long, alias = "in-parts", requires = "table")]
+    #[arg(long, requires = "table")]
     pub chunked: bool,
     /// The unquoted CSV value that means NULL, such as NA
     #[arg(long, value_name = "TEXT", requires = "table")]
@@ -327,6 +330,20 @@ fn column_type(text: &str) -> Result<ColumnType, String> {
     }
 }
 
+/// The encoding of a data file.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct EncodingArgs {
+    /// The character encoding of input without a byte-order mark, such as windows-1252 [default: utf-8]
+    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    encoding: Option<&'static Encoding>,
+}
+
+impl EncodingArgs {
+    pub fn get(self) -> &'static Encoding {
+        self.encoding.unwrap_or(UTF_8)
+    }
+}
+
 fn encoding(name: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label(name.as_bytes())
         .ok_or_else(|| "expected an encoding such as windows-1252, iso-8859-2 or shift_jis".into())
@@ -354,6 +371,9 @@ pub struct StatementArgs {
     /// Pass all values as a JSON array instead, such as '[1.50, \"7\", null]'
     #[arg(long, value_name = "JSON", conflicts_with = "values")]
     pub args: Option<String>,
+    /// The encoding of stdin
+    #[command(flatten)]
+    pub encoding: EncodingArgs,
 }
 
 /// The consistency of a read.

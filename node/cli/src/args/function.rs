@@ -467,6 +467,9 @@ pub enum SecretsCommand {
         /// Also replace the secrets that are set already
         #[arg(long)]
         overwrite: bool,
+        /// The encoding of the file
+        #[command(flatten)]
+        encoding: super::EncodingArgs,
     },
     /// List the names of all secrets; values are never shown
     #[command(visible_alias = "ls")]

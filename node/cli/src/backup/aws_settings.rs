@@ -120,8 +120,12 @@ impl AwsSettings {
             let path = self
                 .get(variable)
                 .map_or_else(|| format!("{home}/.aws/{file}"), str::to_owned);
-            match std::fs::read_to_string(&path) {
-                Ok(text) => profile.extend(section(&text, name)),
+            match std::fs::read(&path) {
+                Ok(bytes) => {
+                    let text = crate::text::decode(&bytes)
+                        .map_err(|error| CliError::in_file(path.as_ref(), error))?;
+                    profile.extend(section(&text, name));
+                }
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(CliError::file("cannot read", path)(error)),
             }
@@ -173,16 +177,13 @@ impl AwsSettings {
         if let Some(path) = self.get("AWS_CA_BUNDLE") {
             let pem =
                 std::fs::read(path).map_err(CliError::file("cannot read AWS_CA_BUNDLE", path))?;
-            let pem = orama_proto::text::normalize_pem(&pem);
-            let certificates = Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default();
-            if certificates.is_empty() {
-                return Err(CliError::Failed(format!(
-                    "AWS_CA_BUNDLE {path} is not a file of PEM certificates"
-                )));
+            let invalid = |error: &dyn std::fmt::Display| {
+                CliError::Failed(format!("AWS_CA_BUNDLE {path}: {error}"))
+            };
+            for der in orama_proto::tls::certificates(&pem).map_err(|error| invalid(&error))? {
+                let certificate = Certificate::from_der(&der).map_err(|error| invalid(&error))?;
+                client = client.with_root_certificate(certificate);
             }
-            client = certificates
-                .into_iter()
-                .fold(client, ClientOptions::with_root_certificate);
         }
         Ok(builder.with_client_options(client))
     }

@@ -144,9 +144,7 @@ impl Bucket {
     /// # Errors
     /// When the AWS settings are invalid.
     pub fn open(location: &str) -> Result<Self> {
-        // This fails only when a provider is installed already.
-        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        orama_proto::tls::install_provider();
         let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
         let failed =
             |error: &dyn std::fmt::Display| CliError::Failed(format!("s3://{location}: {error}"));

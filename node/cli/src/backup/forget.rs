@@ -3,10 +3,10 @@
 //! The manifests are rewritten first, each atomically. Only then are unreferenced chunks deleted. Every backup
 //! therefore stays intact if the command is interrupted, and a second run finishes the work.
 
+use bytesize::ByteSize;
 use orama_proto::Namespace;
 
 use super::catalog::Backup;
-use super::format_size;
 use super::references::needed_chunks;
 use super::store::Store;
 use crate::error::{CliError, Result};
@@ -98,7 +98,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<()> {
     let json = serde_json::json!({ "changed": changed, "deleted": deleted, "bytes_freed": bytes });
     let text = format!(
         "Removed {namespace} from {count} backup(s), and deleted {chunks} piece(s), {}.",
-        format_size(bytes)
+        ByteSize(bytes)
     );
     app.out.value_or_line(&json, text)
 }

@@ -240,13 +240,3 @@ fn contains(manifest: &Manifest, namespace: &str) -> bool {
 fn namespace_names(manifest: &Manifest) -> impl Iterator<Item = &str> {
     manifest.namespaces.iter().map(|(name, _)| name.as_str())
 }
-
-/// A human-readable size.
-pub fn format_size(bytes: u64) -> String {
-    match bytes {
-        0..10_000 => format!("{bytes} bytes"),
-        10_000..10_000_000 => format!("{} kB", bytes / 1_000),
-        10_000_000..10_000_000_000 => format!("{} MB", bytes / 1_000_000),
-        _ => format!("{} GB", bytes / 1_000_000_000),
-    }
-}

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use bytesize::ByteSize;
 use orama_proto::backup::CHECKED_VERSION_PREFIX;
 use orama_proto::{Namespace, Timestamp};
 use serde::Serialize;
 
 use super::catalog::{Backup, Catalog};
+use super::namespace_names;
 use super::references::{chunks_of_copy, has_complete_copy, needed_chunks};
 use super::retention::{Origin, Retention, expired};
 use super::store::Store;
-use super::{format_size, namespace_names};
 use crate::App;
 use crate::error::{CliError, Result};
 
@@ -35,7 +36,7 @@ impl std::fmt::Display for Pruned {
             "Deleted {} backup(s) and {} piece(s), {}; {} backup(s) kept.",
             self.deleted.len(),
             self.chunks_deleted,
-            format_size(self.bytes_freed),
+            ByteSize(self.bytes_freed),
             self.kept.len()
         )
     }

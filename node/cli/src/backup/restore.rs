@@ -126,19 +126,12 @@ impl Restore {
         if !manifest.platform_database.is_empty() {
             app.out.progress("Usage and audit log");
             let chunks = &manifest.platform_database;
-            match replay::platform_database(&self.client, &self.store, chunks).await {
-                Ok(()) => {}
-                // The cluster is too old for this step. Only warn, because the namespaces can still be restored.
-                Err(CliError::Api(failure)) if failure.status == 404 => app.out.warn(format_args!(
-                    "{PLATFORM_DATABASE} was skipped: the cluster runs a release before 0.2.12"
-                )),
-                Err(error) => {
-                    app.out.warn(format_args!(
-                        "{PLATFORM_DATABASE} was not restored: {error}"
-                    ));
-                    self.platform_failed = true;
-                    self.should_retry |= !matches!(error, CliError::Damaged(_));
-                }
+            if let Err(error) = replay::platform_database(&self.client, &self.store, chunks).await {
+                app.out.warn(format_args!(
+                    "{PLATFORM_DATABASE} was not restored: {error}"
+                ));
+                self.platform_failed = true;
+                self.should_retry |= !matches!(error, CliError::Damaged(_));
             }
         }
         for (old_name, _) in &manifest.namespaces {
@@ -179,15 +172,9 @@ impl Restore {
             ));
         };
         let path = ["admin", "restore", "new-keys"];
-        match super::send(&self.client, &self.store, &path, &[], &key_issuer).await {
-            Err(error) if crate::missing_route::is_cause(&self.client, &error).await => {
-                Err(CliError::Failed(
-                    "--new-keys needs a cluster of release 0.3.1 or later; nothing was restored"
-                        .into(),
-                ))
-            }
-            response => response.map(drop),
-        }
+        super::send(&self.client, &self.store, &path, &[], &key_issuer)
+            .await
+            .map(drop)
     }
 
     /// The restored namespaces that were already paused. Empty if the cluster does not tell.

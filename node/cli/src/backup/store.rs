@@ -29,6 +29,8 @@ use crate::output::short_time;
 /// The size of a chunk before encryption. An object's last chunk may be shorter.
 pub const CHUNK_BYTES: usize = 4 << 20;
 pub const DETAILS_DIR: &str = "details";
+/// Backups of earlier releases have no [`Details`].
+const FIRST_WITH_DETAILS: Release = Release(0, 3, 4);
 pub const CHUNKS_DIR: &str = "pieces";
 
 /// Identifies a cluster by the keys that hash its API keys. An empty cluster inherits this id from a restored backup.
@@ -250,7 +252,7 @@ impl Store {
     pub fn details(&self, name: &str, manifest: &Manifest) -> Result<Details> {
         let file = format!("{DETAILS_DIR}/{name}");
         let sealed = self.backend.read(&file)?;
-        if sealed.is_none() && Release::from_version(&manifest.release) < Release::ADOPTION {
+        if sealed.is_none() && Release::from_version(&manifest.release) < FIRST_WITH_DETAILS {
             return Ok(Details::default());
         }
         let shown = self.backend.show(&file);

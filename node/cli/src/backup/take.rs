@@ -5,8 +5,8 @@ mod copier;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use orama_proto::api::node::Version;
-use orama_proto::api::{ClusterStatus, NamespaceList, NamespaceState, RegisterValue, WhoAmI};
+use bytesize::ByteSize;
+use orama_proto::api::{NamespaceList, NamespaceState, RegisterValue};
 use orama_proto::backup::{LAST_BACKUP, Manifest};
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
@@ -19,7 +19,7 @@ use super::prune::prune;
 use super::references::missing_chunks;
 use super::retention::Retention;
 use super::store::Store;
-use super::{PLATFORM_DATABASE, format_size, namespace_states};
+use super::{PLATFORM_DATABASE, namespace_states};
 use crate::App;
 use crate::admin::admin_client;
 use crate::client::Client;
@@ -33,6 +33,7 @@ pub async fn run(
     mut retention: Option<Retention>,
 ) -> Result<()> {
     let (target, client) = admin_client(app)?;
+    let client = client.for_maintenance();
     let only = target.named_namespace();
     let query = [("diverged", "1")];
     let list: NamespaceList = client
@@ -88,8 +89,8 @@ pub async fn run(
     let text = format!(
         "Backup {name} of {count} namespace(s) is in {}: {} read, {} new.",
         dir.display(),
-        format_size(copier.bytes_read),
-        format_size(copier.bytes_written)
+        ByteSize(copier.bytes_read),
+        ByteSize(copier.bytes_written)
     );
     match retention.map(|retention| {
         store.without_readers(|| prune(app, store, retention, only, copier.begun_at))
@@ -140,10 +141,13 @@ async fn copy_all(
             )));
         }
     }
+    let node = Release::from_version(client.node_version().await?);
     let manifest = Manifest {
         begun_at: copier.begun_at,
         ended_at: copier.begun_at,
-        release: oldest_release(client).await?.to_string(),
+        release: node
+            .min(Release::from_version(env!("CARGO_PKG_VERSION")))
+            .to_string(),
         cluster_keys: match only {
             None => Some(copier.record(&["admin", "backup", "keys"]).await?),
             Some(_) => None,
@@ -295,22 +299,6 @@ fn reuse(backup: &mut Backup, source: &Backup, name: &Namespace) {
         .details
         .copies
         .insert(name.clone(), source.copy_of(name));
-}
-
-/// The oldest release among the CLI and the nodes that may serve the backup. It decides which keys the backup has.
-async fn oldest_release(client: &Client) -> Result<Release> {
-    let node: Version = client.get(&["version"], &[]).await?.parse()?;
-    let mut versions = vec![node.version];
-    let caller: WhoAmI = client.get(&["auth", "whoami"], &[]).await?.parse()?;
-    // The scope `backup` cannot list the nodes, but named operators exist only once all nodes keep live keys out.
-    if caller.operator.is_none() {
-        let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.parse()?;
-        let nodes = status.nodes.into_iter().chain(status.workers);
-        versions.extend(nodes.map(|node| node.version));
-    }
-    let own = Release::from_version(env!("CARGO_PKG_VERSION"));
-    let releases = versions.iter().map(|text| Release::from_version(text));
-    Ok(releases.fold(own, Release::min))
 }
 
 /// Records a complete backup in the cluster, which exports its age as a metric.

@@ -3,12 +3,12 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytesize::ByteSize;
 use orama_proto::backup::ChunkId;
 use orama_sql::BackupDatabase;
 
 use super::catalog::{Backup, Catalog};
 use super::database_file::DatabaseFile;
-use super::format_size;
 use super::references::{Reference, Walk};
 use super::store::{Store, Wanted};
 use crate::App;
@@ -77,7 +77,7 @@ pub async fn run(app: &mut App, store: &Store, from: Option<String>) -> Result<(
     let json = serde_json::json!({ "backups": count, "pieces": chunks, "bytes": findings.bytes });
     let text = format!(
         "{count} backup(s) are intact: {chunks} pieces, {}.",
-        format_size(findings.bytes)
+        ByteSize(findings.bytes)
     );
     app.out.value_or_line(&json, text)?;
     if is_newest_partial {

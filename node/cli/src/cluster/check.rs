@@ -90,7 +90,7 @@ async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>> {
 async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<String>> {
     let clients = urls
         .into_iter()
-        .map(|url| Client::new(url, Some(key.clone())))
+        .map(|url| Client::new(url, Some(key.clone())).map(Client::for_maintenance))
         .collect::<Result<Vec<_>, _>>()?;
     let Some(first) = clients.first() else {
         return Ok(Vec::new());

@@ -28,7 +28,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<()> {
     {
         return wait::until_gateway_ready(app, *limit).await;
     }
-    let (_, client) = admin_client(app)?;
+    let client = admin_client(app)?.1.for_maintenance();
     match command {
         ClusterCommand::Status {
             without: Some(node),

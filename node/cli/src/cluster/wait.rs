@@ -58,7 +58,7 @@ pub(super) async fn until_healthy(
 /// # Errors
 /// The last error when the timeout expires.
 pub(super) async fn until_gateway_ready(app: &mut App, timeout: Duration) -> Result<()> {
-    let client = app.target()?.client(None)?;
+    let client = app.target()?.client(None)?.for_maintenance();
     let deadline = Instant::now() + timeout;
     let mut last_reason = String::new();
     loop {

@@ -7,7 +7,7 @@ use orama_proto::sql::{Counters, OpKind, SqlOp, quote_identifier};
 
 use super::csv_import::query_rows;
 use super::export::temporary;
-use super::import::{Batch, CounterKeeper, ForeignKeys};
+use super::import::{Batch, ForeignKeys};
 use super::{history, import};
 use crate::App;
 use crate::args::{CopyArgs, GlobalArgs, ImportArgs};
@@ -81,11 +81,11 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
         .run_with_note(download, "nothing was changed")
         .await?;
     drop(file);
-    let keeper = CounterKeeper::new(&to.client);
     for object in &existing {
-        keeper.send(drop_object(object), Counters::Keep).await?;
+        drop_object(object)
+            .send_with_counters(&to.client, Counters::Keep)
+            .await?;
     }
-    keeper.finish(app);
     let import = ImportArgs {
         file: copy.0.clone(),
         from: 1,

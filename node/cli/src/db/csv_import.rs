@@ -43,7 +43,7 @@ pub(super) async fn run(
     let invalid = |invalid| CliError::in_file(&args.file, invalid).and(NOT_IMPORTED);
     let file = args.file.clone();
     let options = CsvOptions {
-        encoding: args.encoding,
+        encoding: Some(args.encoding.get()),
         separator: args.separator,
         null: args.null.clone(),
         from: args.from,

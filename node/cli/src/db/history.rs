@@ -128,14 +128,10 @@ async fn preview(
     body: &DatabaseRestoreRequest,
 ) -> Result<Vec<String>> {
     let path = ["rqlite", "history", "preview"];
-    let preview = match client.post_within(&path, body, REPLAY_TIMEOUT).await {
-        Ok(response) => response.parse()?,
-        // Nodes before 0.2.16 have no preview.
-        Err(CliError::Api(failure)) if failure.code == "NOT_FOUND" => {
-            DatabaseRestorePreview::default()
-        }
-        Err(error) => return Err(error),
-    };
+    let preview: DatabaseRestorePreview = client
+        .post_within(&path, body, REPLAY_TIMEOUT)
+        .await?
+        .parse()?;
     if !preview.dropped.is_empty() {
         let mut warning = format!(
             "this drops {}, which did not exist at that time",

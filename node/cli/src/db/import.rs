@@ -4,7 +4,6 @@
 //! Earlier transactions stay committed, and the error says where to resume. Nothing is sent twice.
 
 mod batch;
-mod checked;
 mod control;
 mod key_checks;
 mod replace;
@@ -20,15 +19,14 @@ use orama_sql::SqlErrorKind;
 use tokio::sync::mpsc;
 
 pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
-pub(super) use self::checked::{CounterKeeper, UNCHECKED_DROP, send_checked};
 use self::key_checks::KeyChecks;
 pub(super) use self::key_checks::check as check_foreign_keys;
 pub(super) use self::script::{Script, TOO_LARGE, digested_form};
 use self::source::{FileSummary, OneTable, ReadError, Source};
 pub(super) use self::source::{Kind, SQL_FILE_MAX_BYTES};
+use super::csv_import;
 use super::csv_import::NOT_IMPORTED;
 use super::progress::{self, Progress};
-use super::{STATEMENT_TIMEOUT, csv_import};
 use crate::App;
 use crate::args::ImportArgs;
 use crate::client::Client;
@@ -84,7 +82,7 @@ pub(super) async fn run(
     }
     progress::reading(app, &args.file);
     let path = args.file.clone();
-    let encoding = args.encoding;
+    let encoding = args.encoding.get();
     let replace = args.replace;
     let table = args.table.clone().map(|name| OneTable { name, replace });
     let opened = blocking(move || open_and_check(&path, encoding, table));
@@ -119,40 +117,18 @@ pub(super) async fn run(
         KeyChecks::AtEnd => key_checks::violations(app, client).await,
         KeyChecks::AsWritten(_) => None,
     };
-    let keeper = CounterKeeper::new(client);
-    let mut import = Import::new(Destination::Tenant(&keeper), summary);
-    import.from = args.from;
-    import.can_resume = !args.is_temporary;
-    let sent = import.send_all(app, &args.file, source, interrupt).await;
-    keeper.finish(app);
-    sent?;
+    let mut import = Import::new(client, summary, &args);
+    import.send_all(app, &args.file, source, interrupt).await?;
     if import.skipped_foreign_keys {
         key_checks::check(app, client, tolerated).await?;
     }
     report(app, summary, import.statements, import.transactions, false)
 }
 
-/// Imports a whole file through `endpoint` instead of the tenant's transaction endpoint. The caller adds its own advice
-/// to errors.
-pub(crate) async fn import_through(
-    app: &mut App,
-    client: &Client,
-    file: &Path,
-    endpoint: &[&str],
-) -> Result<()> {
-    let path = file.to_owned();
-    let (source, summary) = blocking(move || open_and_check(&path, None, None)).await??;
-    let mut import = Import::new(Destination::Endpoint(client, endpoint), summary);
-    import.can_resume = false;
-    import
-        .send_all(app, file, source, &mut Interrupt::Elsewhere)
-        .await
-}
-
 /// Opens and checks the file.
 fn open_and_check(
     file: &Path,
-    encoding: Option<&'static Encoding>,
+    encoding: &'static Encoding,
     table: Option<OneTable>,
 ) -> Result<(Source, FileSummary)> {
     let source = Source::open(file, encoding, table).map_err(|error| match error {
@@ -193,28 +169,9 @@ fn report(
     app.out.value_or_line(&json, text)
 }
 
-/// Where the transactions go.
-#[derive(Clone, Copy)]
-enum Destination<'a> {
-    Tenant(&'a CounterKeeper<'a>),
-    Endpoint(&'a Client, &'a [&'a str]),
-}
-
-impl Destination<'_> {
-    async fn send(self, batch: Batch, counters: Counters) -> Result<()> {
-        match self {
-            Self::Tenant(keeper) => keeper.send(batch, counters).await,
-            Self::Endpoint(client, endpoint) => {
-                let request = client.bytes(endpoint, &[], batch.into_body(), STATEMENT_TIMEOUT);
-                request.await.map(drop)
-            }
-        }
-    }
-}
-
 /// An import in progress.
 struct Import<'a> {
-    destination: Destination<'a>,
+    client: &'a Client,
     /// Whether the file is a dump, whose rows all have their IDs.
     is_dump: bool,
     /// The first statement to send, counted from 1.
@@ -235,11 +192,11 @@ struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
-    fn new(destination: Destination<'a>, summary: FileSummary) -> Self {
+    fn new(client: &'a Client, summary: FileSummary, args: &ImportArgs) -> Self {
         Self {
-            destination,
+            client,
             is_dump: summary.is_dump,
-            from: 1,
+            from: args.from,
             total: summary.statements,
             key_checks: summary.key_checks,
             statements: 0,
@@ -247,7 +204,7 @@ impl<'a> Import<'a> {
             last: None,
             skipped_foreign_keys: false,
             is_interrupted: false,
-            can_resume: true,
+            can_resume: !args.is_temporary,
         }
     }
 
@@ -304,7 +261,7 @@ impl<'a> Import<'a> {
         } else {
             Counters::Defer
         };
-        let request = self.destination.send(batch, counters);
+        let request = batch.send_with_counters(self.client, counters);
         tokio::pin!(request);
         let result = loop {
             tokio::select! {

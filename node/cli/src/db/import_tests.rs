@@ -20,27 +20,6 @@ fn extension_selects_the_format() {
 }
 
 #[tokio::test]
-async fn only_a_file_of_the_user_is_resumed_with_from() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("a.sql");
-    std::fs::write(&file, "CREATE TABLE t(n);").unwrap();
-    let path = file.display().to_string();
-    let imported = run_mocked(&["db", "import", &path], vec![(504, "{}")]).await;
-    assert!(imported.result.unwrap_err().to_string().contains("--from"));
-
-    let server = crate::scripted::ScriptedGateway::start(vec![(504, "{}".to_owned())]).await;
-    let client = Client::new(reqwest::Url::parse(&server.url).unwrap(), None).unwrap();
-    let home = crate::files::Home::at(dir.path());
-    let (mut app, _, _) = crate::harness::app(home, Default::default());
-    let restored = import_through(&mut app, &client, &file, &["restore"]).await;
-    let error = restored.unwrap_err().to_string();
-    assert!(
-        !error.contains("--from") && !error.contains("committed"),
-        "{error}"
-    );
-}
-
-#[tokio::test]
 async fn import_is_batched_and_skips_begin_and_commit() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.sql");

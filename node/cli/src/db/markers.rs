@@ -1,8 +1,6 @@
 //! Reads the comments with which migration tools divide a file, above all into an up and a down part.
 
-use orama_sql::sql_statements;
-
-use super::sql_tokens::{is_comment, tokens_and_comments};
+use orama_sql::{is_comment, sql_statements, tokens_and_comments};
 
 /// The words with which other tools and conventions begin a down part. Nothing else identifies those, so such a file is
 /// rejected.

@@ -184,7 +184,7 @@ pub(crate) async fn migrate(
                     Counters::Keep
                 }),
             };
-            apply(app, client, migration, checks, was_empty).await?;
+            apply(app, client, migration, checks).await?;
             if !app.out.json() {
                 app.out.line(format!("Applied {}", migration.name))?;
             }

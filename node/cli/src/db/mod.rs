@@ -20,8 +20,6 @@ mod sql_tokens;
 mod staging;
 mod values;
 
-pub(crate) use import::import_through;
-
 use std::time::{Duration, Instant};
 
 use orama_proto::limits::{SQL_INDEX_MAX_SECS, SQL_STATEMENT_MAX_BYTES};
@@ -88,7 +86,7 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<()> {
             })
         }
         DbCommand::Scrub { yes } => scrub::run(app, &client, yes).await,
-        DbCommand::Shell { read } => shell::run(app, &client, read).await,
+        DbCommand::Shell { read, encoding } => shell::run(app, &client, read, encoding).await,
         DbCommand::Import(args) => import::run(app, &client, args, &mut Interrupt::new()?).await,
         DbCommand::Migrate(args) => migrate::run(app, &client, args).await,
         DbCommand::Export { file, force, at } => {
@@ -120,8 +118,12 @@ impl Statement {
     fn from_args(arguments: StatementArgs) -> Result<Self> {
         let sql = if arguments.sql == "-" {
             let bytes = stdin_bytes(SQL_STATEMENT_MAX_BYTES)?;
-            let text = text::into_text(bytes, encoding_rs::UTF_8)
-                .map_err(|e| CliError::Usage(format!("the statement from stdin: {e}")))?;
+            let text = text::into_text(bytes, arguments.encoding.get()).map_err(|e| {
+                CliError::Usage(format!(
+                    "the statement from stdin: {}",
+                    text::with_encoding_hint(&e)
+                ))
+            })?;
             line_ends::LineEnds::default().convert(&text)
         } else {
             arguments.sql

@@ -12,7 +12,7 @@ use orama_sql::{KeyPragma, SqlLines, SqlTooLong};
 use self::input::{Event, Input};
 use super::{Statement, exec, exec_without_foreign_keys, query, show_effect, show_rows, writes};
 use crate::App;
-use crate::args::ReadArgs;
+use crate::args::{EncodingArgs, ReadArgs};
 use crate::client::Client;
 use crate::error::{CliError, Result};
 
@@ -38,7 +38,12 @@ const SCHEMA: &str = "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL \
 /// # Errors
 /// When the input cannot be read. A script also fails with its first error and that error's line. An interactive shell
 /// only prints such errors.
-pub(super) async fn run(app: &mut App, client: &Client, read: ReadArgs) -> Result<()> {
+pub(super) async fn run(
+    app: &mut App,
+    client: &Client,
+    read: ReadArgs,
+    encoding: EncodingArgs,
+) -> Result<()> {
     let is_interactive = std::io::stdin().is_terminal();
     let mut shell = Shell::new(read, is_interactive);
     if is_interactive {
@@ -47,7 +52,9 @@ pub(super) async fn run(app: &mut App, client: &Client, read: ReadArgs) -> Resul
             client.url()
         ));
     }
-    shell.run(app, client, Input::stdin(is_interactive)?).await
+    shell
+        .run(app, client, Input::stdin(is_interactive, encoding.get())?)
+        .await
 }
 
 /// Whether the shell continues.

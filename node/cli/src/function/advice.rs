@@ -51,7 +51,7 @@ async fn with_canary<'a>(client: &Client, functions: &[&'a str]) -> Option<&'a s
     functions.iter().copied().find(has_canary)
 }
 
-pub(super) async fn gateway_version(client: &Client) -> Option<String> {
+async fn gateway_version(client: &Client) -> Option<String> {
     let response = client.get(&["version"], &[]).await.ok()?;
     Some(response.parse::<Version>().ok()?.version)
 }

@@ -1,7 +1,6 @@
 //! `orama function build`: compiles the sources to `function.wasm`. After an error there is no `function.wasm`.
 
 mod build_lock;
-pub(super) mod cache_dirs;
 mod cargo;
 pub(super) mod environment;
 mod esbuild;

@@ -51,7 +51,6 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
         warn_of_stale_output(app, &sources);
     }
     if args.release.canary.is_some() {
-        // On the route used below, an older node would ignore the canary and release the version to everyone.
         return super::deploy_all::publish(app, &mut [project], args, None, interrupt).await;
     }
     let token = target.require_credential()?;

@@ -17,7 +17,6 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::advice;
-use super::build::cache_dirs::or_temporary;
 use super::build::on_save;
 use super::canary;
 use super::class_changes;
@@ -117,8 +116,7 @@ pub(super) async fn publish(
     let workers = projects.iter().filter(|it| it.wrangler.is_some());
     let dirs = Vec::from_iter(workers.map(|it| it.dir.as_path()));
     if args.dev && !dirs.is_empty() {
-        let home = or_temporary(app.home.path());
-        dev_vars::load(app, &client, &dirs, &home).await?;
+        dev_vars::load(app, &client, &dirs).await?;
     }
     let (mut request, involves_canary) = tokio::select! {
         biased;

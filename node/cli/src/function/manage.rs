@@ -63,8 +63,7 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
             format!("{}s", info.timeout_seconds),
             if info.is_public { "yes" } else { "no" }.to_owned(),
             calls.count.to_string(),
-            // An older node reports only `failed`.
-            calls.errors.max(calls.failed).to_string(),
+            calls.errors.to_string(),
             time(calls.total_ms / calls.count.max(1)),
             time(calls.slowest_ms),
             last_used(info.last_used),
@@ -289,10 +288,7 @@ pub async fn disable(app: &mut App, name: &str, discard: bool) -> Result<()> {
         .line(format!("Function {} is disabled.", state.function))?;
     app.out.line(match state.waiting {
         Some(waiting) => format!("Its events are queued until it is enabled: {waiting} now."),
-        None if discard => "Its events are discarded until it is enabled.".into(),
-        None => "Its events are discarded until it is enabled: a node runs an older release that \
-                 cannot queue them."
-            .into(),
+        None => "Its events are discarded until it is enabled.".into(),
     })
 }
 

@@ -39,10 +39,7 @@ pub async fn run(app: &mut App, function: &FunctionName, wanted: Option<&str>) -
     app.out
         .progress(format_args!("Running \"{name}\" for cron({cron})..."));
     let path = ["functions", name, "triggers", schedule.id, "run"];
-    let response = client
-        .bytes(&path, &[], Vec::new(), INVOKE_TIMEOUT)
-        .await
-        .map_err(explain_missing_route)?;
+    let response = client.bytes(&path, &[], Vec::new(), INVOKE_TIMEOUT).await?;
     let run: TriggerRun = response.parse()?;
     let status = run.status.as_str();
     app.out
@@ -58,15 +55,6 @@ pub async fn run(app: &mut App, function: &FunctionName, wanted: Option<&str>) -
     }
     let reason = printable(&first_line(run.error.as_deref().unwrap_or(status)));
     Err(CliError::Failed(format!("the run failed: {reason}")))
-}
-
-fn explain_missing_route(error: CliError) -> CliError {
-    match error {
-        CliError::Api(failure) if failure.message == "no such endpoint" => CliError::Failed(
-            "this gateway cannot run a schedule on demand; that needs release 0.3.3".into(),
-        ),
-        other => other,
-    }
 }
 
 /// The schedule that `wanted` names, or else the only one.

@@ -102,10 +102,11 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
     for file in asset_rules::FILES {
         if options.asset_routing.is_some() {
             // Nodes read rules as UTF-8.
-            let text = files
-                .get(file)
-                .and_then(|bytes| Some(crate::text::decode(bytes).ok()?.as_bytes().to_vec()));
-            files.extend(text.map(|text| (file.to_owned(), text)));
+            if let Some(bytes) = files.get_mut(file) {
+                let text = crate::text::decode(bytes)
+                    .map_err(|error| CliError::in_file(&dir.join(file), error))?;
+                *bytes = text.as_bytes().to_vec();
+            }
         } else if !options.asset_rules && files.contains_key(file) {
             out.warn(format_args!(
                 "{} is published as a plain file: set `asset_rules: true` in {FILE_NAME} to apply its rules",
@@ -143,7 +144,7 @@ pub async fn smallest_upload(client: &Client, function: &str, archive: Bytes) ->
     if archive.len() < PATCH_FROM_BYTES {
         return archive;
     }
-    // A new function, an older node and a damaged archive all fail here. Any other error repeats in the upload.
+    // A new function and a damaged archive both fail here. Any other error repeats in the upload.
     let deployed = client
         .get(&["functions", function, "pages", "pieces"], &[])
         .await;

@@ -5,7 +5,7 @@ use orama_proto::function::FunctionInfo;
 use crate::error::Result;
 use crate::output::{Output, printable};
 
-/// The query parameter that asks for [`FunctionInfo::urls`]. Gateways before release 0.3.3 ignore it.
+/// The query parameter that asks for [`FunctionInfo::urls`].
 pub const QUERY: (&str, &str) = ("urls", "1");
 
 /// The URLs of the site that the function serves.

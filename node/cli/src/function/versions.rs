@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytesize::ByteSize;
 use orama_proto::api::VersionList;
 use orama_proto::function::{CanaryState, FunctionInfo, FunctionStatus, KnownOptions};
 use serde_json::{Value, json};
@@ -10,7 +11,6 @@ use super::canary::is_released;
 use super::manage::status;
 use super::parse_name;
 use crate::App;
-use crate::backup::format_size;
 use crate::error::Result;
 use crate::output::{printable, short_time};
 use crate::table::Table;
@@ -47,7 +47,7 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
             note.extend(
                 added
                     .filter(|bytes| **bytes > 0)
-                    .map(|bytes| format!("adds {} of assets", format_size(*bytes))),
+                    .map(|bytes| format!("adds {} of assets", ByteSize(*bytes))),
             );
             table.row([
                 info.version.to_string(),
@@ -63,7 +63,7 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
             out.line(format!("\nTotal: {} version(s)", list.versions.len()))?;
         }
         if !list.added_asset_bytes.is_empty() {
-            let total = format_size(list.added_asset_bytes.values().sum());
+            let total = ByteSize(list.added_asset_bytes.values().sum());
             out.line(format!("Their static assets take {total} on each member."))?;
         }
         Ok(())

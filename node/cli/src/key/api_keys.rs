@@ -16,7 +16,7 @@ use crate::error::{CliError, Result};
 use crate::output::{last_used, short_time};
 use crate::table::Table;
 use crate::target::Target;
-use crate::{App, missing_route, operators, prompt};
+use crate::{App, operators, prompt};
 
 const KEY_PREFIX: &str = "ak_";
 
@@ -30,7 +30,7 @@ pub struct CreateArgs {
     #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',', value_parser = scope)]
     scopes: Vec<Scope>,
     /// Key lifetime, such as 90d [default: no expiry, or that of the creating key]
-    #[arg(long, alias = "lives", value_name = "TIME", value_parser = lifetime)]
+    #[arg(long, value_name = "TIME", value_parser = lifetime)]
     expires_in: Option<Duration>,
 }
 
@@ -100,17 +100,10 @@ impl KeyClient {
         Ok(vec!["admin", "namespaces", namespace, "keys"])
     }
 
-    async fn delete(&self, id: &str) -> Result<Response> {
-        let mut path = self.path()?;
-        path.push(id);
-        self.client.delete(&path).await
-    }
-
     async fn revoke(&self, body: &RevokeKeyRequest) -> Result<Response> {
         let root = if self.is_operator { "admin" } else { "auth" };
         let path = [root, "keys", "revoke"];
-        let result = self.client.post(&path, body).await;
-        missing_route::explain(&self.client, result).await
+        self.client.post(&path, body).await
     }
 
     /// The namespace in which ids are looked up, or `None` for all.
@@ -148,15 +141,10 @@ impl KeyClient {
     }
 
     async fn revoke_id(&self, id: &str, leaked: bool) -> Result<Response> {
-        let namespace = self.namespace_of_ids(leaked);
-        // Older nodes have only this route.
-        if self.is_operator && namespace.is_some() && !leaked {
-            return self.delete(id).await;
-        }
         let body = RevokeKeyRequest {
             id: Some(id.to_owned()),
             api_key: None,
-            namespace: namespace.map(str::to_owned),
+            namespace: self.namespace_of_ids(leaked).map(str::to_owned),
             leaked,
         };
         self.revoke(&body).await
@@ -170,20 +158,8 @@ pub async fn create(app: &mut App, args: CreateArgs) -> Result<()> {
         scopes: Some(args.scopes).filter(|scopes| !scopes.is_empty()),
         expires_in: args.expires_in.map(|ttl| ttl.as_secs()),
     };
-    let mut result = keys.client.post(&keys.path()?, &body).await;
-    if !keys.is_operator {
-        result = missing_route::explain(&keys.client, result).await;
-    }
-    let response = result?;
+    let response = keys.client.post(&keys.path()?, &body).await?;
     let created: CreateKeyResponse = response.parse()?;
-    // An older gateway ignores scopes and expiry, and has created a key with full access.
-    if (body.scopes.is_some() || body.expires_in.is_some()) && created.scopes.is_empty() {
-        keys.delete(&created.id).await?;
-        return Err(CliError::Failed(format!(
-            "{} runs an older release that does not support key scopes or expiry; no key was created",
-            keys.client.url()
-        )));
-    }
     let text = format!(
         "Key {} of namespace {:?} created.\nAPI key (shown only now): {}",
         created.id, created.namespace, created.api_key
@@ -219,8 +195,7 @@ async fn list_all(app: &mut App, args: &ListArgs) -> Result<()> {
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
         .collect();
-    let result = client.get(&["admin", "keys"], &query).await;
-    let response = missing_route::explain(&client, result).await?;
+    let response = client.get(&["admin", "keys"], &query).await?;
     print_list(app, &response, args, "No API keys match.")?;
     let list: KeyList = response.parse()?;
     // Keys of unknown creators match any name.
@@ -321,9 +296,7 @@ pub async fn revoke(app: &mut App, args: RevokeArgs) -> Result<()> {
             continue;
         }
         let result = keys.revoke_id(id, args.leaked).await.and_then(|response| {
-            // An older node does not list descendants.
-            let revocation = response.parse::<KeyRevocation>().unwrap_or_default();
-            revoked.extend(revocation.descendants);
+            revoked.extend(response.parse::<KeyRevocation>()?.descendants);
             revoked.push(id.clone());
             print_confirmation(app, &response, format!("Key {id:?} revoked."))
         });

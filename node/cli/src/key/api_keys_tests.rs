@@ -1,7 +1,6 @@
 //! Tests of `orama key revoke` against a scripted gateway.
 
 use crate::harness::run_mocked;
-use crate::missing_route::tests::version;
 
 const NOT_FOUND: &str = r#"{"error":"not found"}"#;
 
@@ -17,19 +16,10 @@ async fn a_key_given_as_an_id_is_neither_sent_nor_printed() {
 }
 
 #[tokio::test]
-async fn a_leak_is_never_reported_as_revoked_by_an_older_node() {
+async fn a_leaked_key_is_looked_up_in_all_namespaces() {
     let words = ["key", "revoke", "key_1", "--leaked", "--force"];
-    let older = version("0.2.18");
-    let outcome = run_mocked(&words, vec![(404, NOT_FOUND), (200, older.as_str())]).await;
-    assert!(
-        outcome
-            .result
-            .unwrap_err()
-            .hint()
-            .unwrap()
-            .contains("0.3.1")
-    );
-    assert_eq!(outcome.requests.len(), 2);
+    let outcome = run_mocked(&words, vec![(404, NOT_FOUND)]).await;
+    assert!(outcome.result.is_err());
     assert!(outcome.requests[0].starts_with("POST /v1/admin/keys/revoke "));
     // The stored login has a namespace, which the operator did not name.
     assert!(!outcome.requests[0].contains(r#""namespace""#));

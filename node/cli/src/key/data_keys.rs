@@ -22,9 +22,9 @@ pub(super) async fn rotate(app: &mut App) -> Result<()> {
     for name in &names {
         app.out
             .progress(format!("Rotating the data key of namespace {name:?}..."));
-        let result = rotate_namespace(&client, name).await;
-        let rotation = match result {
-            Ok(rotation) => rotation,
+        let path = ["admin", "namespaces", name, "data-key", "rotate"];
+        let rotation: DataKeyRotation = match client.post(&path, &json!({})).await {
+            Ok(response) => response.parse()?,
             // It was deleted after it was listed.
             Err(error) if chosen.is_none() && is_not_found(&error) => continue,
             Err(error) => return Err(error.at(format!("namespace {name:?}"))),
@@ -43,22 +43,6 @@ pub(super) async fn rotate(app: &mut App) -> Result<()> {
     );
     app.out
         .value_or_line(&json!({ "rotations": rotations }), summary)
-}
-
-async fn rotate_namespace(client: &Client, name: &str) -> Result<DataKeyRotation> {
-    let path = ["admin", "namespaces", name, "data-key", "rotate"];
-    let error = match client.post(&path, &json!({})).await {
-        Ok(response) => return response.parse(),
-        Err(error) => error,
-    };
-    // An older node returns 404 for the route, which must not pass for a deleted namespace.
-    if is_not_found(&error) && namespace_names(client).await?.iter().any(|it| it == name) {
-        return Err(CliError::Failed(format!(
-            "{} runs an older release that cannot rotate data keys; upgrade every node first",
-            client.url()
-        )));
-    }
-    Err(error)
 }
 
 async fn namespace_names(client: &Client) -> Result<Vec<String>> {
@@ -110,11 +94,9 @@ mod tests {
     #[tokio::test]
     async fn rotation_skips_a_deleted_namespace_and_names_damaged_values() {
         let before = namespaces(&["gone", "shop"]);
-        let after = namespaces(&["shop"]);
         let responses = vec![
             (200, before.as_str()),
             (404, NOT_FOUND),
-            (200, after.as_str()),
             (200, r#"{"namespace":"shop","values":3,"damaged":["OLD"]}"#),
         ];
         let outcome = run_mocked(&["key", "rotate-data"], responses).await;
@@ -125,15 +107,6 @@ mod tests {
         );
         let warning = "\"OLD\" of namespace \"shop\" is damaged";
         assert!(outcome.err.contains(warning), "{}", outcome.err);
-    }
-
-    #[tokio::test]
-    async fn an_older_node_is_not_mistaken_for_a_deleted_namespace() {
-        let list = namespaces(&["shop"]);
-        let responses = vec![(200, list.as_str()), (404, NOT_FOUND), (200, list.as_str())];
-        let outcome = run_mocked(&["key", "rotate-data"], responses).await;
-        let error = outcome.result.unwrap_err().to_string();
-        assert!(error.contains("runs an older release"), "{error}");
     }
 
     #[tokio::test]

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::{TRANSFER_TIMEOUT, VALUE_PATH};
 use crate::client::Client;
 use crate::error::{CliError, Result};
+use crate::text::{into_text, with_encoding_hint};
 
 const ATTEMPTS_MAX: u32 = 30;
 /// Cloudflare's limits, which `sdk/js/runtime/bindings/kv.js` enforces for functions.
@@ -133,14 +134,15 @@ struct BulkItem {
 }
 
 /// Reads the input of `wrangler kv bulk put` or the output of `wrangler kv bulk get`, without expired entries.
-pub fn read_bulk_file(path: &Path) -> Result<Vec<Entry>> {
+pub fn read_bulk_file(path: &Path, encoding: &'static encoding_rs::Encoding) -> Result<Vec<Entry>> {
     let bytes = fs::read(path).map_err(CliError::file("cannot read", path))?;
+    let text = into_text(bytes, encoding)
+        .map_err(|error| CliError::in_file(path, with_encoding_hint(&error)))?;
     let invalid = |error| CliError::Failed(format!("not a file of `wrangler kv bulk`: {error}"));
-    parse_bulk(&bytes).map_err(|error| invalid(error).at(path.display()))
+    parse_bulk(&text).map_err(|error| invalid(error).at(path.display()))
 }
 
-fn parse_bulk(bytes: &[u8]) -> Result<Vec<Entry>, Box<dyn std::error::Error>> {
-    let text = crate::text::decode(bytes)?;
+fn parse_bulk(text: &str) -> Result<Vec<Entry>, Box<dyn std::error::Error>> {
     // Some versions of Wrangler print this after the JSON.
     let text = text.trim_end().trim_end_matches("Success!");
     if text.trim_start().starts_with('{') {
@@ -195,7 +197,7 @@ mod tests {
                 let windows = format!("\u{feff}{file:#}\nSuccess!\n").replace('\n', "\r\n");
                 let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
                 for bytes in [file.to_string().into_bytes(), windows.into_bytes(), utf16] {
-                    let entries = parse_bulk(&bytes).unwrap().into_iter();
+                    let entries = parse_bulk(&crate::text::decode(&bytes).unwrap()).unwrap().into_iter();
                     let found = Vec::from_iter(entries.map(|entry| (entry.key, String::from_utf8(entry.value).unwrap())));
                     prop_assert_eq!(found, Vec::from_iter(expected.clone()));
                 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use encoding_rs::UTF_8;
 use orama_proto::ContentId;
 use orama_proto::api::SecretList;
 use zeroize::Zeroizing;
@@ -31,7 +32,7 @@ fn fingerprint(revision: &str, value: &str) -> String {
 }
 
 /// Loads the files of the Workers in `dirs`, of which later ones take precedence.
-pub async fn load(app: &mut App, client: &Client, dirs: &[&Path], home: &Path) -> Result<()> {
+pub async fn load(app: &mut App, client: &Client, dirs: &[&Path]) -> Result<()> {
     let Some(existing) = revisions(client).await? else {
         return Ok(());
     };
@@ -42,7 +43,8 @@ pub async fn load(app: &mut App, client: &Client, dirs: &[&Path], home: &Path) -
     let mut wanted = BTreeMap::new();
     for file in files.filter(|file| file.is_file()) {
         // Wrangler skips a line that it cannot read, so the project must still be deployed.
-        let Ok(secrets) = read(&[file], &mut app.out).inspect_err(|error| app.out.warn(error))
+        let Ok(secrets) = read(&[file], UTF_8, ToString::to_string, &mut app.out)
+            .inspect_err(|error| app.out.warn(error))
         else {
             return Ok(());
         };
@@ -56,7 +58,7 @@ pub async fn load(app: &mut App, client: &Client, dirs: &[&Path], home: &Path) -
         }
     }
     wanted.retain(|_, value| !value.is_empty());
-    let records = home.join("dev-vars");
+    let records = app.home.path().join("dev-vars");
     let record_of = |revision: &str| records.join(fingerprint(revision, ""));
 
     let mut outdated = Vec::new();

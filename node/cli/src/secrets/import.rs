@@ -3,24 +3,32 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use encoding_rs::Encoding;
 use orama_proto::SecretName;
 use orama_proto::api::SecretList;
-use orama_proto::limits::SECRET_VALUE_MAX_BYTES;
+use orama_proto::limits::{MIB, SECRET_VALUE_MAX_BYTES};
 use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::App;
 use crate::environments::is_local;
 use crate::error::{CliError, Result};
-use crate::function::project::read_text;
 use crate::function::wrangler::Config;
 use crate::output::Output;
+use crate::prompt::file_bytes;
+use crate::text::{DecodeError, into_text, with_encoding_hint};
 
 const DEV_VARS: &str = ".dev.vars";
+const FILE_MAX_BYTES: usize = MIB;
 /// In a `.env` file, names with these prefixes usually hold an operator's credentials.
 const TOOL_PREFIXES: [&str; 2] = ["ORAMA_", "CLOUDFLARE_"];
 
-pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Result<()> {
+pub async fn run(
+    app: &mut App,
+    file: Option<PathBuf>,
+    overwrite: bool,
+    encoding: &'static Encoding,
+) -> Result<()> {
     let environment = app.target()?.environment;
     let config = match Config::find_original(Path::new("."), environment.as_deref()) {
         // A named file does not depend on the configuration.
@@ -40,7 +48,7 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
     let required = settings
         .map(|it| &it.secrets.required)
         .filter(|names| is_chosen_by_wrangler && !names.is_empty());
-    let secrets = read(&files, &mut app.out)?;
+    let secrets = read(&files, encoding, with_encoding_hint, &mut app.out)?;
     if let Some(name) = environment.as_deref().filter(|name| !is_local(name))
         && is_chosen_by_wrangler
         && files == [Path::new(DEV_VARS)]
@@ -131,11 +139,15 @@ fn is_dot_env(file: &Path) -> bool {
 /// The secrets of the files, of which later ones take precedence.
 pub(super) fn read(
     files: &[PathBuf],
+    encoding: &'static Encoding,
+    describe: fn(&DecodeError) -> String,
     out: &mut Output,
 ) -> Result<BTreeMap<String, Zeroizing<String>>> {
     let mut secrets = BTreeMap::new();
     for file in files {
-        let text = Zeroizing::new(read_text(file)?);
+        let text = into_text(file_bytes(file, FILE_MAX_BYTES)?, encoding)
+            .map(Zeroizing::new)
+            .map_err(|error| CliError::in_file(file, describe(&error)))?;
         let warn = |name: &str| {
             out.warn(format_args!(
                 "{}: the value of {name} ends at a #; put it in quotes if the rest belongs to it",

@@ -99,7 +99,7 @@ async fn follow_sends_the_duration_filter_with_every_page_and_prints_the_split()
     let (_, new) = record(10_000, "order");
     let timing = r#"{"timing":{"queue_us":2000000,"cpu_us":1500,"sql_us":2500,"fetch_us":0,"other_us":0,"sql_calls":3,"fetch_calls":0,"other_calls":0},"#;
     let new = new.replacen('{', timing, 1);
-    // An older gateway rejects the parameter, which must end the command.
+    // A rejection must end the command.
     let unknown = r#"{"error":{"code":"VALIDATION_FAILED","message":"there is no parameter \"slower_than\""}}"#;
     let server = ScriptedGateway::start(vec![
         page(&[&old], None),

@@ -13,18 +13,15 @@ use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
 use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
 use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord};
-use orama_proto::durable_objects::CLASSES_FLAG;
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{ASSETS_MAX_BYTES, BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, record};
 use serde::de::DeserializeOwned;
 
 use super::admin::message;
 use super::database::database_file;
-use super::older_clis::is_cli_before;
 use super::parameters::backup::{DEFAULT_LIMITS, LOST_MODULES, UNLESS_VERSION};
 use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
@@ -35,21 +32,6 @@ use crate::gateway::{body, download, path, respond};
 
 /// The key id and namespace name that represent the operator where a tenant is expected.
 const OPERATOR: &str = "operator";
-
-/// The CLI picks the rows to restore from the backup's file, and an older one would skip Durable Objects without an
-/// error.
-fn check_cli_restores_all(call: &Call, record: &NamespaceRecord) -> Result<(), ApiError> {
-    let needed = Release::DURABLE_OBJECTS;
-    let is_too_old = is_cli_before(&call.request, needed);
-    let mut settings = record.settings.iter();
-    if is_too_old && settings.any(|(name, _)| name.as_str() == CLASSES_FLAG) {
-        return Err(ApiError::validation(format!(
-            "namespace {} has Durable Objects, which this CLI cannot restore: use release {needed} or later",
-            record.name
-        )));
-    }
-    Ok(())
-}
 
 impl Api {
     pub(super) async fn backup_keys(&self, call: &Call) -> HttpResult {
@@ -143,7 +125,6 @@ impl Api {
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
         let record: NamespaceRecord = decode(&body)?;
-        check_cli_restores_all(&call, &record)?;
         let options = RestoreOptions {
             with_default_limits: call.get(&DEFAULT_LIMITS)?,
             lost_modules: call.get(&LOST_MODULES)?.unwrap_or(0),

@@ -6,7 +6,6 @@ use orama_proto::journal::{HttpFilter, JournalQuery, JournalRange, OriginFilter}
 use orama_proto::{ApiError, Namespace, RequestId};
 
 use super::functions::not_found;
-use super::older_clis::replace_unknown_triggers;
 use super::parameters::FUNCTION;
 use super::parameters::logs::{
     AFTER, ALL, BEFORE, LIMIT, METHOD, NODE, PATH, REQUEST_ID, SINCE, SLOWER_THAN, STATUS, TEXT,
@@ -21,8 +20,7 @@ impl Api {
     pub(super) async fn search_logs(&self, call: &Call) -> HttpResult {
         let mut query = search(call.request.query_string(), call.namespace()?)?;
         query.function = call.get(&FUNCTION)?;
-        let mut page = self.platform.logs().query(query).await?;
-        replace_unknown_triggers(&call.request, &mut page.invocations);
+        let page = self.platform.logs().query(query).await?;
         respond::ok(&page)
     }
 
@@ -52,8 +50,7 @@ impl Api {
         query.function = Some(name.clone());
         let wasm_only = call.get(&WASM_ONLY)?;
         let page = self.platform.logs().query(query).await?;
-        let mut invocations = page.invocations;
-        replace_unknown_triggers(&call.request, &mut invocations);
+        let invocations = page.invocations;
         // Returns 404 only if there are no records, so that the logs of a deleted function stay readable.
         let is_unknown = || self.platform.meta().versions(&namespace, &name).is_none();
         if invocations.is_empty() && is_unknown() {

@@ -24,7 +24,6 @@ mod invoke_input;
 mod keys;
 mod kv_and_r2;
 mod logs;
-mod older_clis;
 mod operators;
 mod outcome;
 mod parameters;

@@ -99,7 +99,7 @@ async fn no_command_lets_an_id_be_issued_again() {
 
     project.write("4.sql", "DROP TABLE people; CREATE TABLE other(n);");
     project.migrate().await;
-    project.orama.ok(&["db", "scrub", "--force"]).await;
+    project.orama.ok(&["db", "scrub", "--yes"]).await;
     project.write("5.sql", &format!("{create} SELECT 5;"));
     project.migrate().await;
     ids.assert_next_is_new("a scrub").await;

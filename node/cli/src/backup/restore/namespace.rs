@@ -23,7 +23,7 @@ use super::super::database_file::DatabaseFile;
 use super::super::retry::{has_status, retrying};
 use super::super::store::{CHUNK_BYTES, Store, Wanted};
 use super::super::{TRANSFER_TIMEOUT, namespace_states, send};
-use super::{files, replay};
+use super::files;
 use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Result};
@@ -76,16 +76,7 @@ impl Target<'_> {
         let database = DatabaseFile::decrypt(self.store, &copy.database, &owner).await?;
         let known = backup.details_damage.is_none().then(|| unread.clone());
         let files = files::plan(self.store, &copy, known, &database).await?;
-        if created.accepts_database_file {
-            retrying(async || self.install(&database).await).await?;
-        } else {
-            app.out.warn(format_args!(
-                "a node runs a release before 0.3.4, so the rows of {} are inserted again, and its files get new dates",
-                self.name
-            ));
-            replay::namespace_database(app, self.client, self.store, &database, &self.path(&[]))
-                .await?;
-        }
+        retrying(async || self.install(&database).await).await?;
         let lost_files = self.files(app, files, &unread).await?;
         lost.extend(files::describe(&database, lost_files).await?);
         retrying(async || self.finish().await).await?;

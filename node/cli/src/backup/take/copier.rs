@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use bytesize::ByteSize;
 use orama_proto::api::kv_and_r2::PARTS_FLAG;
 use orama_proto::api::storage::FileList;
 use orama_proto::backup::{BACKUP_VERSION, ChunkId, NamespaceBackup, NamespaceRecord, StoredFile};
@@ -19,9 +20,7 @@ use super::super::chunks::{ChunkWriter, Content, modules};
 use super::super::details::CopyDetails;
 use super::super::retry::{self, has_status, is_temporary, retrying};
 use super::super::store::Store;
-use super::super::{
-    KEY_HEADER, TRANSFER_TIMEOUT, archives, classes, format_size, namespace_states,
-};
+use super::super::{KEY_HEADER, TRANSFER_TIMEOUT, archives, classes, namespace_states};
 use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Result};
@@ -36,7 +35,7 @@ const CLASSES_CHANGED: &str = "a deploy changed its Durable Object classes durin
 struct DatabaseCopy {
     chunks: Vec<ChunkId>,
     bytes: u64,
-    /// `None` if the node is too old to tell.
+    /// `None` for the platform's database.
     version: Option<String>,
 }
 
@@ -106,13 +105,11 @@ impl Copier<'_> {
         }
     }
 
-    /// Backs up the platform's database. Returns no chunks if the cluster is too old to have one.
+    /// Backs up the platform's database.
     pub(super) async fn platform_database(&mut self) -> Result<Vec<ChunkId>> {
         let path = ["admin", "backup", "platform"];
-        match retrying(async || self.database(&path, None).await).await {
-            Err(error) if has_status(&error, 404) => Ok(Vec::new()),
-            result => result.map(|copy| copy.chunks),
-        }
+        let copy = retrying(async || self.database(&path, None).await).await?;
+        Ok(copy.chunks)
     }
 
     /// Copies a database, unless it is still the `previous` one.
@@ -213,7 +210,7 @@ impl Copier<'_> {
         let chunks = self.count_written(self.store.put_record(&backup)?);
         let summary = format!(
             "{functions} function(s), a database of {}, {count} file(s)",
-            format_size(database_bytes)
+            ByteSize(database_bytes)
         );
         Ok(Attempt::Copied(NamespaceCopy {
             chunks,

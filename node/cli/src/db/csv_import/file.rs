@@ -10,7 +10,7 @@ use super::inference::{CellSummary, Outlier};
 use super::records::{Cell, Record, Records, Unclosed, blank_out_lines, separator};
 use crate::args::ColumnType;
 use crate::db::csv::needs_quotes;
-use crate::text::{DecodeError, ENCODING_HINT, into_text};
+use crate::text::{DecodeError, into_text, with_encoding_hint};
 
 /// The size limit of a row: the transaction limit, minus room for the SQL and the per-value overhead.
 const ROW_MAX_BYTES: usize = SQL_REQUEST_MAX_BYTES - (64 << 10);
@@ -24,7 +24,7 @@ const TITLE_ROWS_MAX: usize = 30;
 /// Why a file cannot be imported.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CsvError {
-    #[error("{0}; {ENCODING_HINT}")]
+    #[error("{}", with_encoding_hint(.0))]
     NotText(DecodeError),
     #[error("it is a workbook; save it as CSV")]
     Workbook,

@@ -3,13 +3,12 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_OPS_MAX, SQL_TRANSACTION_OPS_MAX};
-use orama_proto::sql::{SchemaChecks, SqlOp, SqlValue};
+use orama_proto::sql::{Counters, SchemaChecks, SqlOp, SqlValue};
 use orama_sql::KeyPragma;
 
 use super::TRANSACTION;
 use crate::client::Client;
 use crate::db::STATEMENT_TIMEOUT;
-use crate::db::sql_tokens::leading_words;
 use crate::error::Result;
 
 /// The size limit of the SQL and values in one transaction, which is below the server's limit.
@@ -86,8 +85,6 @@ pub(in crate::db) struct Batch {
     pub(super) keys: ForeignKeys,
     /// The limit on the number of statements.
     ops_max: usize,
-    /// Whether a statement is a `DROP TABLE`.
-    pub(in crate::db) drops_table: bool,
 }
 
 impl Batch {
@@ -100,7 +97,6 @@ impl Batch {
             json: format!("{{\"ops\":[{json}"),
             keys,
             ops_max: SQL_OPS_MAX,
-            drops_table: false,
         }
     }
 
@@ -155,11 +151,6 @@ impl Batch {
     pub(in crate::db) fn push_op(&mut self, op: &SqlOp) {
         let (json, bytes) = encoded(op);
         self.push(&json, bytes, StatementPosition::default());
-        self.note_drop(op);
-    }
-
-    pub(super) fn note_drop(&mut self, op: &SqlOp) {
-        self.drops_table |= leading_words(&op.sql, 2) == ["drop", "table"];
     }
 
     /// Adds a statement. If the batch is full, the statement starts a new batch and the full batch is returned.
@@ -187,6 +178,29 @@ impl Batch {
         request.await.map(drop)
     }
 
+    /// Like [`Self::send`], and says what happens to the `AUTOINCREMENT` counters of dropped tables.
+    pub(in crate::db) async fn send_with_counters(
+        self,
+        client: &Client,
+        counters: Counters,
+    ) -> Result<()> {
+        let checks = SchemaChecks {
+            migration: None,
+            counters: Some(counters),
+        };
+        self.send_checked(client, checks).await
+    }
+
+    /// Like [`Self::send`], with checks that the node makes inside the transaction.
+    pub(in crate::db) async fn send_checked(
+        self,
+        client: &Client,
+        checks: SchemaChecks,
+    ) -> Result<()> {
+        let request = client.bytes(&TRANSACTION, &[], self.body_with(checks), STATEMENT_TIMEOUT);
+        request.await.map(drop)
+    }
+
     fn add(&mut self, json: &str, bytes: usize, position: StatementPosition) {
         if self.leading_pragmas() + self.positions.len() > 0 {
             self.json.push(',');
@@ -197,7 +211,7 @@ impl Batch {
     }
 
     /// The body of a request that runs the transaction with these checks.
-    pub(super) fn body_with(&self, checks: SchemaChecks) -> Vec<u8> {
+    fn body_with(&self, checks: SchemaChecks) -> Vec<u8> {
         let mut body = format!("{}]", self.json);
         if let Some(migration) = checks.migration {
             let options = serde_json::json!({

@@ -9,7 +9,7 @@ use orama_sql::KeyPragma;
 use tokio::sync::mpsc;
 
 use super::source::{FilePart, ReadError, Reading, Source};
-use super::{Batch, CounterKeeper, ForeignKeys, READ_AHEAD, StatementPosition};
+use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition};
 use crate::App;
 use crate::client::Client;
 use crate::db::progress::Progress;
@@ -37,12 +37,14 @@ pub(super) async fn run(
     let stage = Stage::new(client, table.clone());
     let loaded = load(app, client, source, &table, statements, interrupt).await;
     let transactions = loaded.as_ref().map_or(0, |(_, sent)| sent + 1);
-    let keeper = CounterKeeper::new(client);
     let result = match loaded {
-        Ok((swap, _)) => stage.commit(keeper.send(swap, Counters::Keep)).await,
+        Ok((swap, _)) => {
+            stage
+                .commit(swap.send_with_counters(client, Counters::Keep))
+                .await
+        }
         Err(error) => Err(error),
     };
-    keeper.finish(app);
     let Err(mut error) = result else {
         return Ok(transactions);
     };

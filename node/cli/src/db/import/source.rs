@@ -4,7 +4,7 @@
 use std::io::Read;
 use std::path::Path;
 
-use encoding_rs::{Encoding, UTF_8};
+use encoding_rs::Encoding;
 use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
 use orama_proto::sql::{OpKind, SqlOp, SqlValue, is_optimize_pragma, quote_identifier};
 use orama_sql::{
@@ -23,7 +23,7 @@ use super::shell_dump::{
 use crate::db::{line_ends, markers};
 use crate::error::{CliError, Result};
 use crate::prompt::file_bytes;
-use crate::text::{ENCODING_HINT, into_text};
+use crate::text::{into_text, with_encoding_hint};
 
 /// The size limit of an SQL file, which is read into memory.
 pub(in crate::db) const SQL_FILE_MAX_BYTES: usize = 1 << 30;
@@ -149,7 +149,7 @@ impl Source {
     /// When the file cannot be read, or its format does not match its extension.
     pub(super) fn open(
         file: &Path,
-        encoding: Option<&'static Encoding>,
+        encoding: &'static Encoding,
         table: Option<OneTable>,
     ) -> Result<Self> {
         let kind = Kind::from_extension(file)?;
@@ -171,11 +171,11 @@ impl Source {
             }
             Kind::Sql => {
                 let bytes = file_bytes(file, SQL_FILE_MAX_BYTES)?;
-                match into_text(bytes, encoding.unwrap_or(UTF_8)).map(line_ends::script) {
+                match into_text(bytes, encoding).map(line_ends::script) {
                     Ok(Ok(text)) if markers::has_down_part(&text) => rejected(DOWN_PART.into()),
                     Ok(Ok(text)) => Self::from_text(text).or_else(|error| rejected(error.to_string())),
                     Ok(Err(error)) => rejected(error.to_string()),
-                    Err(error) => rejected(format!("{error}; {ENCODING_HINT}")),
+                    Err(error) => rejected(with_encoding_hint(&error)),
                 }
             }
             Kind::Database if head.is_empty() => {
@@ -287,7 +287,6 @@ impl Source {
                 flush(&mut batch, keys)?;
             }
             batch.push(&json, bytes, position);
-            batch.note_drop(&op);
             if needs_own_transaction {
                 flush(&mut batch, keys)
             } else {

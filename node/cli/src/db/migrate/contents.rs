@@ -10,7 +10,7 @@ use crate::db::line_ends;
 use crate::db::markers::{Parts, Tool};
 use crate::error::{CliError, Result};
 use crate::prompt::file_bytes;
-use crate::text::{ENCODING_HINT, into_text};
+use crate::text::{DecodeError, into_text};
 
 /// A larger file cannot be one transaction, however many comments it has.
 const PARSED_MAX_BYTES: usize = 16 << 20;
@@ -43,7 +43,11 @@ impl Contents {
         let text = if bytes.len() > PARSED_MAX_BYTES {
             Err(TOO_LARGE.to_owned())
         } else {
-            into_text(bytes.clone(), UTF_8).map_err(|error| format!("{error}; {ENCODING_HINT}"))
+            into_text(bytes.clone(), UTF_8).map_err(|error| match error {
+                // `orama deploy` and `orama dev` read the same files, so no flag names their encoding.
+                DecodeError::NotUtf8 { .. } => format!("{error}; save it as UTF-8"),
+                _ => error.to_string(),
+            })
         };
         let converted = text
             .clone()

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orama_proto::sql::quote_identifier;
+use orama_sql::unquoted;
 use serde::de::IgnoredAny;
 
 use crate::client::Client;
 use crate::db::csv_import::query_rows;
 use crate::db::import::Script;
-use crate::db::sql_tokens::{tokens, unquoted};
+use crate::db::sql_tokens::tokens;
 use crate::error::Result;
 
 /// What a statement does to the rows of a table. Names are in lower case.
@@ -127,14 +128,6 @@ impl<'a> Tracker<'a> {
     async fn has_all_columns(&self, table: &str, selected: &[String]) -> Result<bool> {
         let columns = super::database::column_names(self.client, table).await?;
         Ok(selected == ["*"] || columns.iter().all(|it| selected.contains(it)))
-    }
-}
-
-/// The table that a statement drops, in lower case.
-pub(super) fn dropped_table(sql: &str) -> Option<String> {
-    match effect(sql)? {
-        Effect::Drop(table) => Some(table),
-        _ => None,
     }
 }
 

@@ -132,12 +132,7 @@ impl Migrations {
             return Ok(Found { chosen, omitted });
         };
         let pattern = rules.pattern.as_deref().unwrap_or(DEFAULT_PATTERN);
-        if !glob::is_supported(pattern) {
-            return Err(CliError::Failed(format!(
-                "migrations_pattern {pattern:?} has a named class or a range in braces, which are not supported: \
-                 use a class such as [0-9]"
-            )));
-        }
+        let glob = glob::Pattern::new(pattern)?;
         let depth = if pattern.contains("**") {
             usize::MAX
         } else {
@@ -145,7 +140,7 @@ impl Migrations {
         };
         let mut paths = Vec::new();
         list_files(dir, "", depth, &mut paths)?;
-        paths.retain(|path| glob::matches(pattern, path));
+        paths.retain(|path| glob.matches(path));
         if rules.pattern.is_none() {
             let mut others = list_migrations(dir)?;
             others.retain(|it| is_sql(it) && !paths.contains(it) && !it.starts_with('.'));

@@ -108,9 +108,10 @@ fn follow_journal(path: &Path, files: &mut [Migration]) -> Result<()> {
     if !path.exists() {
         return Ok(());
     }
-    let text = std::fs::read_to_string(path).map_err(CliError::file("cannot read", path))?;
-    let journal: Journal = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| CliError::in_file(path, error))?;
+    let bytes = std::fs::read(path).map_err(CliError::file("cannot read", path))?;
+    let text = crate::text::decode(&bytes).map_err(|error| CliError::in_file(path, error))?;
+    let journal: Journal =
+        serde_json::from_str(&text).map_err(|error| CliError::in_file(path, error))?;
     let ranks = BTreeMap::from_iter(
         journal
             .entries

@@ -155,39 +155,3 @@ async fn after_an_unknown_outcome_the_record_is_read_behind_the_write() {
         );
     }
 }
-
-#[tokio::test]
-async fn the_cli_guards_a_drop_itself_if_the_cluster_cannot() {
-    let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("1.sql"), "SELECT 1;\nDROP TABLE parent;").unwrap();
-    let command = ["db", "migrate", dir.path().to_str().unwrap()];
-    let tables = (200, r#"{"items":[{"name":"child"}]}"#);
-    let old_gateway = r#"{"error":"the request: unknown field \"migration\"; known are ops","code":"VALIDATION_FAILED"}"#;
-    let old_member = format!(
-        r#"{{"error":"{}","code":"SERVICE_UNAVAILABLE"}}"#,
-        orama_sql::SCHEMA_CHECKS_UNAVAILABLE
-    );
-    let overflow = (
-        409,
-        r#"{"status":"rollback","failed_index":1,"error":"integer overflow"}"#,
-    );
-    for rejection in [(400, old_gateway), (503, &old_member)] {
-        let outcome = run_mocked(
-            &command,
-            vec![NONE_YET, tables, NO_ROWS, rejection, overflow, NONE_YET],
-        )
-        .await;
-        assert!(outcome.requests[3].contains(r#""migration":{"allow_data_loss":false,"#));
-        assert!(outcome.requests[4].contains("pragma_foreign_key_list"));
-        assert!(
-            outcome.err.contains("loses its triggers"),
-            "{}",
-            outcome.err
-        );
-        let error = outcome.result.unwrap_err().to_string();
-        assert!(
-            error.contains("1.sql, line 2: DROP TABLE may delete"),
-            "{error}"
-        );
-    }
-}

@@ -2,8 +2,8 @@
 
 #[cfg(test)]
 use std::collections::VecDeque;
-use std::io::BufRead;
 
+use encoding_rs::Encoding;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
@@ -11,8 +11,8 @@ use crate::error::{CliError, Result};
 use crate::prompt::next_line;
 use crate::text;
 
-/// The size limit of a UTF-16 script, which is read into memory.
-const SCRIPT_MAX_BYTES: u64 = 1 << 30;
+/// The size limit of a script that is not plain UTF-8, and so is read into memory.
+const SCRIPT_MAX_BYTES: usize = 1 << 30;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Event {
@@ -37,7 +37,7 @@ pub(super) enum Input {
 }
 
 impl Input {
-    pub(super) fn stdin(is_interactive: bool) -> Result<Self> {
+    pub(super) fn stdin(is_interactive: bool, encoding: &'static Encoding) -> Result<Self> {
         let failed = |e| CliError::Failed(format!("cannot start: {e}"));
         let interrupt = if is_interactive {
             Some(signal(SignalKind::interrupt()).map_err(failed)?)
@@ -48,20 +48,15 @@ impl Input {
         std::thread::Builder::new()
             .name("stdin".into())
             .spawn(move || {
-                let stdin = std::io::stdin().lock();
-                // Terminal input needs no encoding detection.
-                let mut stdin: Box<dyn BufRead> = if is_interactive {
-                    Box::new(stdin)
-                } else {
-                    match text::lines(stdin, SCRIPT_MAX_BYTES) {
-                        Ok(lines) => lines,
-                        Err(e) => {
-                            let _ = sender
-                                .blocking_send(Err(CliError::file("cannot read", "stdin")(e)));
+                let mut stdin =
+                    match text::stdin_as_utf8(encoding, SCRIPT_MAX_BYTES, text::with_encoding_hint)
+                    {
+                        Ok(stdin) => stdin,
+                        Err(error) => {
+                            let _ = sender.blocking_send(Err(error));
                             return;
                         }
-                    }
-                };
+                    };
                 loop {
                     let line = next_line(&mut stdin);
                     let is_last = !matches!(line, Ok(Some(_)));

@@ -12,7 +12,6 @@ use tokio::process::Command;
 
 use super::super::super::error::{CliError, Result};
 use super::super::project::Project;
-use super::cache_dirs::set_cache_dirs;
 use super::inputs::{BuildRecord, Inputs};
 use super::process_group::ProcessGroup;
 
@@ -35,7 +34,7 @@ pub async fn build(
     record: &BuildRecord,
 ) -> Result<CargoBuild> {
     let (target_dir, flags) = split_target_dir(&project.manifest.build.flags);
-    let mut command = cargo(project, program)?;
+    let mut command = cargo(project, program);
     command.args(["build", "--target", "wasm32-wasip1"]);
     if !flags.iter().any(|flag| flag.starts_with("--profile")) {
         command.arg("--release");
@@ -92,14 +91,13 @@ pub async fn path_dependencies(project: &Project, program: &Path) -> Vec<PathBuf
     dirs.filter(|dir| resolved(dir) != project_dir).collect()
 }
 
-fn cargo(project: &Project, program: &Path) -> Result<Command> {
+fn cargo(project: &Project, program: &Path) -> Command {
     let mut command = Command::new(program);
     command
         .current_dir(&project.dir)
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    set_cache_dirs(&mut command, &[])?;
-    Ok(command)
+    command
 }
 
 #[derive(Deserialize)]
@@ -120,7 +118,7 @@ struct Package {
 
 /// The project's cargo metadata; `None` if the project is invalid, which the build then reports.
 async fn metadata(project: &Project, program: &Path, args: &[&str]) -> Option<Metadata> {
-    let mut command = cargo(project, program).ok()?;
+    let mut command = cargo(project, program);
     command.args(["metadata", "--format-version", "1"]);
     let output = command.args(args).output().await.ok()?;
     serde_json::from_slice(&output.stdout).ok()

@@ -6,14 +6,12 @@ use std::path::Path;
 
 use orama_proto::api::SecretList;
 use orama_proto::function::WANTS_ENV_EXPORT;
-use orama_proto::topology::Release;
 use wasm_encoder::{Encode, ExportKind, Module, RawSection};
 use wasmparser::{ExportSectionReader, Parser, Payload};
 
 use super::BuildRecord;
 use crate::App;
 use crate::client::Client;
-use crate::function::advice;
 use crate::function::project::{Project, exports};
 use crate::output::printable;
 
@@ -76,28 +74,15 @@ pub async fn warn_of_empty_variables(app: &mut App, client: &Client, project: &P
             reads.extend(names.map(|name| Read { name, file }));
         }
     }
-    // The SDK's own variables begin with this prefix.
-    reads.retain(|read| !read.name.starts_with("ORAMA_"));
     let env = &project.manifest.spec.env_vars;
-    let (known, unknown): (Vec<_>, Vec<_>) =
-        reads.iter().partition(|read| env.contains_key(&read.name));
-    // An older node ignores the module's export, so it cannot reject the deploy.
-    if !known.is_empty()
-        && let Some(version) = advice::gateway_version(client).await
-        && Release::from_version(&version) < Release::WASI_ENV
-    {
-        app.out.warn(format_args!(
-            "on this node ({}), os.Getenv and std::env::var return nothing: they need release 0.3.21. The SDK's fn.Env \
-             and env work",
-            printable(&version)
-        ));
-    }
-    if !unknown.is_empty() {
-        warn_of_secrets(app, client, &unknown).await;
+    // The SDK's own variables begin with this prefix.
+    reads.retain(|read| !read.name.starts_with("ORAMA_") && !env.contains_key(&read.name));
+    if !reads.is_empty() {
+        warn_of_secrets(app, client, &reads).await;
     }
 }
 
-async fn warn_of_secrets(app: &mut App, client: &Client, reads: &[&Read<'_>]) {
+async fn warn_of_secrets(app: &mut App, client: &Client, reads: &[Read<'_>]) {
     // The API key may not list secrets.
     let response = client.get(&["functions", "secrets"], &[]).await;
     let Ok(SecretList { secrets, .. }) = response.and_then(|response| response.parse()) else {

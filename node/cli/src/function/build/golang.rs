@@ -15,7 +15,6 @@ use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::{Project, exports};
 use super::super::toolchain::{Tool, go_version};
-use super::cache_dirs::set_cache_dirs;
 use super::go_overlay::{Dependencies, Overlay};
 use super::inputs::Inputs;
 use super::process_group::ProcessGroup;
@@ -252,7 +251,7 @@ impl<'a> Compiler<'a> {
         project: &Project,
         args: &[&str],
     ) -> Option<Vec<u8>> {
-        let mut command = self.command(program, project).ok()?;
+        let mut command = self.command(program, project);
         command
             .args(args)
             .stdin(Stdio::null())
@@ -263,7 +262,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// A command with the environment for builds.
-    fn command(self, program: &Path, project: &Project) -> Result<Command> {
+    fn command(self, program: &Path, project: &Project) -> Command {
         let mut command = Command::new(program);
         if !self.is_tinygo {
             command
@@ -285,13 +284,7 @@ impl<'a> Compiler<'a> {
         if !module.is_some_and(|dir| dir.join("go.sum").is_file()) {
             command.env("GOPROXY", "off").env("GOTOOLCHAIN", "local");
         }
-        let caches: &[&str] = if self.is_tinygo {
-            &["go-build", "tinygo"]
-        } else {
-            &["go-build"]
-        };
-        set_cache_dirs(&mut command, caches)?;
-        Ok(command)
+        command
     }
 }
 
@@ -310,7 +303,7 @@ impl Build<'_> {
             || self.compiler.program.to_owned(),
             |goroot| goroot.join("bin/go"),
         );
-        let mut command = self.compiler.command(&program, self.project)?;
+        let mut command = self.compiler.command(&program, self.project);
         if let Some(goroot) = goroot {
             command.env("GOROOT", goroot).env("GOTOOLCHAIN", "local");
         }

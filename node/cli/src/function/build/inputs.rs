@@ -12,7 +12,6 @@ use orama_proto::ContentId;
 use serde::{Deserialize, Serialize};
 
 use super::super::project::Project;
-use super::cache_dirs::or_temporary;
 
 /// Everything that can change a module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,7 +52,7 @@ impl BuildRecord {
     pub fn for_project(project: &Project, home: &Path) -> Self {
         let dir = fs::canonicalize(&project.dir).unwrap_or_else(|_| project.dir.clone());
         let name = ContentId::of(dir.as_os_str().as_encoded_bytes());
-        Self(or_temporary(home).join(format!("builds/{name}.json")))
+        Self(home.join(format!("builds/{name}.json")))
     }
 
     /// The last build, and when it ended.

@@ -2,13 +2,14 @@
 //! statement, which may hold data.
 
 use orama_actors::reports::audit::AuditScope;
-use orama_cluster::{first_word, sql_statements};
+use orama_cluster::{is_comment, tokens_and_comments, unquoted};
 use orama_proto::sql::SqlOp;
 
 use crate::gateway::audit::{MIGRATION, SCHEMA_CHANGE};
 
 /// `orama db migrate` creates this table, if it is missing, in the transaction of each migration.
 const MIGRATIONS_TABLE: &str = orama_proto::platform_sql!(MIGRATIONS_TABLE);
+const KINDS: [&str; 4] = ["TABLE", "INDEX", "VIEW", "TRIGGER"];
 /// Words between the verb and the kind of object, and between the kind and the name.
 const MODIFIERS: [&str; 4] = ["UNIQUE", "VIRTUAL", "TEMP", "TEMPORARY"];
 const CONDITIONS: [&str; 3] = ["IF", "NOT", "EXISTS"];
@@ -17,7 +18,7 @@ const CONDITIONS: [&str; 3] = ["IF", "NOT", "EXISTS"];
 pub(super) fn describe(ops: &[SqlOp]) {
     let mut changes: Vec<_> = ops.iter().filter_map(|op| change(&op.sql)).collect();
     let total_changes = changes.len();
-    changes.retain(|(verb, name)| verb != "CREATE TABLE" || *name != MIGRATIONS_TABLE);
+    changes.retain(|(verb, name)| verb != "CREATE TABLE" || name != MIGRATIONS_TABLE);
     if total_changes == 0 {
         return;
     }
@@ -29,7 +30,7 @@ pub(super) fn describe(ops: &[SqlOp]) {
     AuditScope::describe(|record| {
         action.clone_into(&mut record.action);
         if let Some((_, name)) = changes.first() {
-            record.resource = (*name).to_owned();
+            record.resource.clone_from(name);
             let descriptions = changes.iter().map(|(verb, name)| format!("{verb} {name}"));
             record.detail("statements", descriptions.collect::<Vec<_>>().join("; "));
         }
@@ -37,54 +38,17 @@ pub(super) fn describe(ops: &[SqlOp]) {
 }
 
 /// The verb and object name of a schema change, such as `("DROP TABLE", "notes")`. `None` for other statements.
-fn change(sql: &str) -> Option<(String, &str)> {
+fn change(sql: &str) -> Option<(String, String)> {
+    let is_any_of =
+        |token: &str, words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(token));
+    let mut tokens = tokens_and_comments(sql).map(|(_, token)| token);
+    let mut next =
+        |skipped: &[&str]| tokens.find(|token| !is_comment(token) && !is_any_of(token, skipped));
     // SQLite skips empty statements at the start.
-    let mut rest = match first_word(sql) {
-        "" => sql_statements(sql).next()?.sql,
-        _ => sql,
-    };
-    let is_any_of = |word: &str, keywords: &[&str]| {
-        keywords
-            .iter()
-            .any(|keyword| keyword.eq_ignore_ascii_case(word))
-    };
-    let verb = take_word(&mut rest);
-    if !is_any_of(verb, &["CREATE", "ALTER", "DROP"]) {
-        return None;
-    }
-    let mut next = |skipped: &[&str]| loop {
-        let word = take_word(&mut rest);
-        if !is_any_of(word, skipped) {
-            break word;
-        }
-    };
-    let kind = next(&MODIFIERS);
-    let name = next(&CONDITIONS);
-    let name = match name {
-        "" => unquote(rest.trim_start()).unwrap_or_default(),
-        name => name,
-    };
+    let verb = next(&[";"]).filter(|verb| is_any_of(verb, &["CREATE", "ALTER", "DROP"]))?;
+    let kind = next(&MODIFIERS).filter(|kind| is_any_of(kind, &KINDS))?;
+    let name = unquoted(next(&CONDITIONS)?);
     Some((format!("{verb} {kind}").to_ascii_uppercase(), name))
-}
-
-/// Removes the next word, and the comments before it. Empty if something else comes first.
-fn take_word<'a>(rest: &mut &'a str) -> &'a str {
-    let word = first_word(rest);
-    if !word.is_empty() {
-        let end = word.as_ptr().addr() - rest.as_ptr().addr() + word.len();
-        *rest = rest.get(end..).unwrap_or_default();
-    }
-    word
-}
-
-fn unquote(text: &str) -> Option<&str> {
-    let (open, rest) = text.split_at_checked(1)?;
-    let close = match open {
-        "[" => "]",
-        "\"" | "'" | "`" => open,
-        _ => return None,
-    };
-    rest.split(close).next()
 }
 
 #[cfg(test)]
@@ -103,6 +67,7 @@ mod tests {
                 "CREATE UNIQUE INDEX IF NOT EXISTS i ON t(n)",
                 "CREATE INDEX i",
             ),
+            ("DROP TABLE /* a */ \"a\"\"b\"", "DROP TABLE a\"b"),
             ("\u{feff}DROP VIEW v", "DROP VIEW v"),
             (" ; ;DROP TABLE t", "DROP TABLE t"),
         ] {
@@ -119,11 +84,11 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn audited_name_is_always_a_substring_of_the_statement(
-            sql in "(CREATE|;DROP|alter)( |IF|TABLE|é|\"|\\[|/\\*|\\*/|--|\n|;|\u{feff}|x){0,12}",
+        fn audited_name_comes_from_the_statement(
+            sql in "(CREATE|;DROP|alter) TABLE( |IF|TABLE|é|\"|\\[|/\\*|\\*/|--|\n|;|\u{feff}|x){0,12}",
         ) {
             if let Some((_, name)) = change(&sql) {
-                proptest::prop_assert!(sql.contains(name));
+                proptest::prop_assert!(name.split('"').all(|part| sql.contains(part)));
             }
         }
     }

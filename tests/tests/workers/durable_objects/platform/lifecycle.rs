@@ -124,17 +124,6 @@ async fn each_event_has_its_own_record_and_limits() {
     assert_eq!(records[2].wasm_logs.len(), LOG_LINES_MAX);
     assert!(records[5].wasm_logs[0].message.contains("planned failure"));
 
-    // An older CLI could not parse a page with this trigger.
-    for path in ["/v1/logs", "/v1/functions/app/logs"] {
-        let request = app
-            .tenant
-            .request(reqwest::Method::GET, path)
-            .header("user-agent", "orama-cli/0.2.18");
-        let page = request.send().await.unwrap().text().await.unwrap();
-        assert!(page.contains(r#""trigger_type":"function""#), "{path}");
-        assert!(!page.contains(r#""trigger_type":"object""#), "{path}");
-    }
-
     // Each event counts as an invocation, and so does the Worker's request for each call.
     let expected = 2 * methods.len() as u64 - 1;
     let usage = format!("/v1/usage/{}", Month::containing(Timestamp::now()));
