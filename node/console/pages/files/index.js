@@ -47,8 +47,7 @@ export default function files(view) {
       const params = { prefix: Object(prefix()), after, limit: 50 };
       const [{ files, next, total_bytes }, { stores }] = await Promise.all([
         view.api.get("/v1/storage/files", params),
-        // A gateway before 0.2.18 lacks this route, and the files are worth showing without it.
-        view.api.get("/v1/objects/stores").catch(() => ({ stores: [] })),
+        view.api.get("/v1/objects/stores"),
       ]);
       storedBytes = total_bytes ?? 0;
       hasStores = stores.length > 0;

@@ -3,7 +3,7 @@ import { copyButton, h, notice, text } from "../../ui.js";
 
 /** @typedef {Schemas["FunctionInfo"]} Version */
 
-/** The site's URLs, or else the invoke URL. An older node reports none. @param {Version} version */
+/** The site's URLs, or else the invoke URL. @param {Version} version */
 export function urlsOf({ urls }) {
   if (!urls?.invoke) return [];
   return urls.site?.length ? urls.site : [urls.invoke];

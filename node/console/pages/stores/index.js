@@ -3,7 +3,7 @@ import { ago, button, code, empty, filters, format, h, header, input, link, tabl
 import { exact, parseStore } from "./names.js";
 import { download, valuePage } from "./value.js";
 
-/** @typedef {Partial<Schemas["StoreUsage"]> & { store: string }} StoreRow */
+/** @typedef {Schemas["StoreUsage"]} StoreRow */
 
 /** @param {View} view */
 export default function page(view) {
@@ -13,8 +13,8 @@ export default function page(view) {
   return key === null ? keys(view, store) : valuePage(view, store, key);
 }
 
-/** @param {StoreRow} row @param {number | undefined} amount @param {(amount: number) => string} show */
-const total = (row, amount, show) => (amount === undefined ? "–" : `${row.partial ? "at least " : ""}${show(amount)}`);
+/** @param {StoreRow} row @param {number} amount @param {(amount: number) => string} show */
+const total = (row, amount, show) => `${row.partial ? "at least " : ""}${show(amount)}`;
 
 /** @param {View} view */
 function stores(view) {
@@ -22,9 +22,8 @@ function stores(view) {
     label: "Stores",
     /** @returns {Promise<StoreRow[]>} */
     async load() {
-      const { stores, usage } = await view.api.get("/v1/objects/stores", { usage: 1 });
-      // An older gateway returns only the names.
-      return usage ?? stores.map((store) => ({ store }));
+      const { usage } = await view.api.get("/v1/objects/stores", { usage: 1 });
+      return usage ?? [];
     },
     search: (row) => row.store,
     empty: empty(
@@ -49,13 +48,13 @@ function stores(view) {
         title: "Keys",
         class: "number",
         cell: (row) => total(row, row.keys, format.number),
-        sort: (row) => row.keys ?? 0,
+        sort: (row) => row.keys,
       },
       {
         title: "Size",
         class: "number",
         cell: (row) => total(row, row.bytes, format.bytes),
-        sort: (row) => row.bytes ?? 0,
+        sort: (row) => row.bytes,
       },
     ],
   });
