@@ -82,24 +82,3 @@ func CacheIncrement(key string, by int64, ttl time.Duration) (int64, error) {
 	name, nameLen := text(key)
 	return ambiguousNumber("cache increment", 0, lockHost(), cacheIncrTTL(name, nameLen, by, seconds(ttl)))
 }
-
-// CacheAdd is like CacheIncrement without a TTL.
-//
-// Deprecated: It returns 0 after a failure, which passes any limit. Use CacheIncrement.
-func CacheAdd(key string, by int64) int64 {
-	name, nameLen := text(key)
-	return takeNumber(lockHost(), cacheIncrBy(name, nameLen, by))
-}
-
-// CacheAddFor is like CacheIncrement.
-//
-// Deprecated: It returns 0 after a failure, which passes any limit. Use CacheIncrement.
-func CacheAddFor(key string, by int64, ttl time.Duration) int64 {
-	name, nameLen := text(key)
-	expiry := cacheSeconds(ttl)
-	if expiry < 0 {
-		// The node would reject a window that has just ended, and the count 0 would pass any limit.
-		expiry = 1
-	}
-	return takeNumber(lockHost(), cacheIncrTTL(name, nameLen, by, expiry))
-}

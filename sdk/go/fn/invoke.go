@@ -7,26 +7,7 @@ package fn
 //	var price int64
 //	err := fn.InvokeJSON("price", order, &price)
 func InvokeJSON(name string, input, output any) error {
-	return invoke(name, input, output, encodeJSON, decodeJSON)
-}
-
-// InvokeBytes is like InvokeJSON for raw bytes, as in Run.
-func InvokeBytes(name string, input []byte) ([]byte, error) {
-	function, functionLen := text(name)
-	bytes, bytesLen := raw(input)
-	return requiredBytes("invoke", lockHost(), functionInvoke(function, functionLen, bytes, bytesLen))
-}
-
-// Invoke is like InvokeJSON, but passes a []byte or a string as is, in both directions.
-//
-// Deprecated: A function that speaks JSON reads the string "42" as a number, and its strings arrive with quotes. Use
-// InvokeJSON or InvokeBytes.
-func Invoke(name string, input, output any) error {
-	return invoke(name, input, output, encoded, decode)
-}
-
-func invoke(name string, input, output any, encodeInput encodeFunc, decodeOutput decodeFunc) error {
-	data, err := encodeInput(input)
+	data, err := encodeJSON(input)
 	if err != nil {
 		return invalid("invoke", err)
 	}
@@ -34,11 +15,18 @@ func invoke(name string, input, output any, encodeInput encodeFunc, decodeOutput
 	if err != nil || output == nil {
 		return err
 	}
-	if err := decodeOutput(response, output); err != nil {
+	if err := decodeJSON(response, output); err != nil {
 		// Not INVALID_ARGUMENT, which says that the function did not run.
 		return &Error{Call: "invoke", Code: "INTERNAL", Message: "the output of " + name + ": " + err.Error()}
 	}
 	return nil
+}
+
+// InvokeBytes is like InvokeJSON for raw bytes, as in Run.
+func InvokeBytes(name string, input []byte) ([]byte, error) {
+	function, functionLen := text(name)
+	bytes, bytesLen := raw(input)
+	return requiredBytes("invoke", lockHost(), functionInvoke(function, functionLen, bytes, bytesLen))
 }
 
 // InvokeAsync queues an invocation of another function of the namespace and returns immediately. A []byte or a string

@@ -52,11 +52,3 @@ func VerifyPassword(password, hash string) (bool, error) {
 	)
 	return matches == 1, err
 }
-
-// CheckPassword is like VerifyPassword.
-//
-// Deprecated: A failure looks like a wrong password. Use VerifyPassword.
-func CheckPassword(password, hash string) bool {
-	matches, _ := VerifyPassword(password, hash)
-	return matches
-}

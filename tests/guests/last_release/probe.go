@@ -152,8 +152,8 @@ func perform(command string, details fields) (result string, err error) {
 	case "stream":
 		return "", errors.Join(respond(headers, ""), fn.Stream([]byte("one ")), fn.Stream([]byte("two")))
 	case "invoke":
-		err = fn.Invoke("probe", "respond-and-output", &result)
-		return result, err
+		reply, err := fn.InvokeBytes("probe", []byte("respond-and-output"))
+		return string(reply), err
 	case "invoke-async":
 		return output, fn.InvokeAsync("probe", "respond-and-output")
 	case "publish":

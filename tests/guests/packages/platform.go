@@ -105,8 +105,12 @@ func use(secret string) (map[string]any, error) {
 		return nil, err
 	}
 	_, unknown := fn.Secret("NOT_THERE")
-	//lint:ignore SA1019 The deprecated call must still count in a window that has just ended.
-	counted := []int64{fn.CacheAddFor("calls", 5, time.Hour), fn.CacheAddFor("calls", 1, -time.Millisecond)}
+	var counted [2]int64
+	for i, by := range []int64{5, 1} {
+		if counted[i], err = fn.CacheIncrement("calls", by, time.Hour); err != nil {
+			return nil, err
+		}
+	}
 	var set [2]bool
 	for i := range set {
 		if set[i], err = fn.CacheSetIfAbsent("once", "x", time.Hour); err != nil {

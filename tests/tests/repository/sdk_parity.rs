@@ -35,6 +35,7 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("serve_json", "`Handle` serves many invocations in Go"),
     ("try_cache_get", "`CacheGet` returns an error in Go"),
     ("invoke_bytes", "`invoke` in Rust"),
+    ("invoke", "`InvokeBytes` in Go"),
     ("do", "`Step::run` in Rust"),
     ("subject", "a field of the result of `Caller` in Go"),
 ];
@@ -179,10 +180,7 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
     (&["code", "error", "is", "unwrap"], "`OramaError`"),
     (&["tables"], "`raw()` of D1's statements"),
     (&["into"], "results have their rows"),
-    (
-        &["cache_add_for", "storage_read", "invoke_async_with"],
-        "options",
-    ),
+    (&["storage_read", "invoke_async_with"], "options"),
     (
         &["workflow", "do", "retry", "timeout", "sleep", "sleep_until"],
         "the `workflow` handler and its `step`",

@@ -60,7 +60,7 @@ func (test *Test) OnFetch(handler func(fn.Request) (fn.Response, error)) {
 	})
 }
 
-// OnInvoke answers the calls of fn.InvokeJSON, fn.InvokeBytes and fn.Invoke. The caller sees the Code, the Message and
+// OnInvoke answers the calls of fn.InvokeJSON and fn.InvokeBytes. The caller sees the Code, the Message and
 // OutcomeUnknown of an *fn.Error.
 func (test *Test) OnInvoke(handler func(name string, input []byte) ([]byte, error)) {
 	test.fake("function_invoke", func(call native.Call) native.Result {

@@ -37,9 +37,3 @@ pub fn verify_password(password: &str, hash: &str) -> Result<bool> {
     }
     check_last_error("verify password").map(|()| false)
 }
-
-/// Like [`verify_password`], but returns false if the call fails.
-#[deprecated(note = "a failure looks like a wrong password; use `verify_password`")]
-pub fn check_password(password: &str, hash: &str) -> bool {
-    verify_password(password, hash).unwrap_or(false)
-}

@@ -8,12 +8,6 @@ pub fn try_cache_get(key: &str) -> Result<Option<Vec<u8>>> {
     take_if_found("cache get", call!(cache_get(key)))
 }
 
-/// Like [`try_cache_get`], but also returns `None` if the call fails.
-#[deprecated(note = "a failure looks like a miss; use `try_cache_get`")]
-pub fn cache_get(key: &str) -> Option<Vec<u8>> {
-    try_cache_get(key).ok()?.filter(|value| !value.is_empty())
-}
-
 /// Stores a value in the namespace's cache. The TTL is rounded up to whole seconds; with `None` the entry stays
 /// until it is deleted or evicted.
 ///
@@ -78,18 +72,4 @@ pub fn cache_increment(key: &str, by: i64, ttl: Option<Duration>) -> Result<i64>
         check_last_error("cache increment")?;
     }
     Ok(sum)
-}
-
-/// Like [`cache_increment`] without a TTL, but returns 0 if the call fails.
-#[deprecated(note = "a failure looks like the sum 0; use `cache_increment`")]
-pub fn cache_add(key: &str, by: i64) -> i64 {
-    cache_increment(key, by, None).unwrap_or(0)
-}
-
-/// Like [`cache_increment`] with a TTL, but returns 0 if the call fails.
-#[deprecated(
-    note = "a failure looks like the sum 0, which passes a rate limit; use `cache_increment`"
-)]
-pub fn cache_add_for(key: &str, by: i64, ttl: Duration) -> i64 {
-    cache_increment(key, by, Some(ttl)).unwrap_or(0)
 }

@@ -142,38 +142,15 @@ pub fn invoke_json<T: DeserializeOwned>(
     name: &str,
     input: &(impl Serialize + ?Sized),
 ) -> Result<T> {
-    invoke_as(Format::Json, name, input)
+    let output = crate::invoke(name, Format::Json.encode("invoke", input)?)?;
+    Format::Json
+        .decode(&output)
+        .map_err(|problem| Error::new("invoke", format!("the output of {name}: {problem}")))
 }
 
 /// [`crate::invoke_async`] for an input of any type, as JSON.
 pub fn invoke_async_json<T: Serialize + ?Sized>(name: &str, input: &T) -> Result<()> {
     crate::invoke_async(name, Format::Json.encode("invoke", input)?)
-}
-
-/// Like [`invoke_json`], but passes a string as is.
-#[deprecated(
-    note = "a string such as \"10042\" arrives as a number; use `invoke_json`, or `orama_fn::invoke` for text"
-)]
-pub fn invoke<T: DeserializeOwned>(name: &str, input: &(impl Serialize + ?Sized)) -> Result<T> {
-    invoke_as(Format::JsonOrText, name, input)
-}
-
-/// Like [`invoke_async_json`], but passes a string as is.
-#[deprecated(
-    note = "a string such as \"10042\" arrives as a number; use `invoke_async_json`, or `orama_fn::invoke_async` for text"
-)]
-pub fn invoke_async<T: Serialize + ?Sized>(name: &str, input: &T) -> Result<()> {
-    crate::invoke_async(name, Format::JsonOrText.encode("invoke", input)?)
-}
-
-fn invoke_as<T: DeserializeOwned>(
-    format: Format,
-    name: &str,
-    input: &(impl Serialize + ?Sized),
-) -> Result<T> {
-    let output = crate::invoke(name, format.encode("invoke", input)?)?;
-    let output = format.decode(&output);
-    output.map_err(|problem| Error::new("invoke", format!("the output of {name}: {problem}")))
 }
 
 /// [`crate::send`] for a frame of any type.
