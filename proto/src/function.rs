@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::asset_archive::AssetArchive;
 use crate::error::ApiError;
 use crate::limits::{self, MIB};
+use crate::topology::Release;
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
 pub use info::{FunctionInfo, StartInfo, VersionSettings};
@@ -235,6 +236,18 @@ impl FunctionSpec {
             )));
         }
         Ok(())
+    }
+
+    /// Sets `compatibility: workers` for a script whose engine has no other mode. `engine` is that engine's release.
+    pub fn adapt_to_engine(&mut self, engine: Option<&str>) {
+        const FIRST_WITH_ONE_MODE: Release = Release(0, 4, 0);
+        if engine.and_then(Release::parse) >= Some(FIRST_WITH_ONE_MODE) {
+            let options = KnownOptions {
+                compatibility: Compatibility::Workers,
+                ..KnownOptions::clone(&self.options)
+            };
+            self.options = options.into();
+        }
     }
 
     /// Whether both have the same settings, ignoring their origin.

@@ -282,3 +282,22 @@ fn keys_of_orama_network_are_accepted_or_rejected_with_a_reason() {
         assert!(text.contains(expected), "{yaml}: {text}");
     }
 }
+
+#[test]
+fn only_scripts_from_before_0_4_keep_the_mode_orama() {
+    use crate::function::Compatibility::{Orama, Workers};
+
+    assert!(problem("name: f\ncompatibility: orama").contains("remove the line"));
+    for (engine, mode) in [
+        (None, Orama),
+        (Some(""), Orama),
+        (Some("0.3.23"), Orama),
+        (Some("0.4.0"), Workers),
+        (Some(env!("CARGO_PKG_VERSION")), Workers),
+    ] {
+        let mut spec = Manifest::parse("name: f\nreuse: true").unwrap().spec;
+        spec.adapt_to_engine(engine);
+        assert_eq!(spec.options.compatibility, mode, "{engine:?}");
+        assert!(spec.options.reuse);
+    }
+}

@@ -161,7 +161,7 @@ declare module "orama" {
     /** Returns a claim of the JWT. */
     claim(name: string): string | undefined;
   };
-  /** Keeps the invocation alive until the promise settles. With `compatibility: workers`, responses do not wait. */
+  /** Keeps the invocation alive until the promise settles. The response does not wait for it. */
   export function waitUntil(promise: Promise<unknown>): void;
 
   /** Booleans are stored as 1 and 0, bytes as a BLOB, a Date in SQLite's format, and other objects as JSON. */

@@ -65,7 +65,7 @@ pub(crate) const FAMILY: &[Import<Caches>] = &[
     // Increments a counter and returns the new value. After a failure, such as a value that is no number, it returns 0.
     import!([waits, last_error] async cache_incr(key: Slice) -> i64 = increment(caches)),
     // Increments a counter and returns the new value. After a failure, such as a value that is no number, it returns 0.
-    import!([waits, last_error: go rust js] async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
+    import!([waits, last_error: rust js] async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
     // Like `cache_incr_by`. If the call creates the counter, it expires after `ttl` seconds.
     import!([waits, last_error: go rust js] async cache_incr_ttl(key: Slice, by: i64, ttl: i64) -> i64 = add_with_ttl(caches)),
 ];

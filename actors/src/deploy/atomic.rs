@@ -188,9 +188,12 @@ impl Deployer {
             let existing: BTreeSet<&str> = of_kind.map(TriggerSource::as_str).collect();
             wanted.iter().map(String::as_str).collect::<BTreeSet<_>>() == existing
         };
+        let mut spec = function.spec.clone();
+        let origin = newest.spec.options.origin.as_ref();
+        spec.adapt_to_engine(origin.and_then(|origin| origin.engine.as_deref()));
         let equivalent = newest.wasm_cid == module
             && self.meta.canary(namespace, &function.name).is_none()
-            && newest.spec.has_same_settings(&function.spec)
+            && newest.spec.has_same_settings(&spec)
             && triggers_match(&function.triggers.topics, true)
             && triggers_match(&function.triggers.schedules, false);
         equivalent.then(|| FunctionVersion::clone(&newest))
@@ -211,12 +214,12 @@ impl Deployer {
         &self,
         namespace: &Namespace,
         principal: &Principal,
-        function: FunctionSettings,
+        mut function: FunctionSettings,
         module: ContentId,
     ) -> Result<MetaCommand, ApiError> {
         let wasm = self.read_blob(module).await?;
         let bytes = wasm.len() as u64;
-        self.store_module(wasm, Some(&function.spec)).await?;
+        self.store_module(wasm, Some(&mut function.spec)).await?;
         self.new_version(namespace, principal, function, module, bytes)
             .await
     }

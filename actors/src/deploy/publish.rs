@@ -75,7 +75,7 @@ impl Deployer {
             function.spec.options = function.spec.options.with_assets(assets);
         }
         let wasm_bytes = wasm.len() as u64;
-        let module = self.store_module(wasm, Some(&function.spec)).await?;
+        let module = self.store_module(wasm, Some(&mut function.spec)).await?;
         self.settle_site(&namespace, &mut function, module, None)
             .await?;
         let classes = self.plan_classes(&namespace, &principal, &function).await?;
@@ -100,11 +100,11 @@ impl Deployer {
             .into_single()
     }
 
-    /// Compiles a module and stores it on a quorum of the nodes.
+    /// Compiles a module and stores it on a quorum of the nodes. Adapts `spec` to it, and checks that they fit.
     pub(super) async fn store_module(
         &self,
         wasm: Bytes,
-        spec: Option<&FunctionSpec>,
+        mut spec: Option<&mut FunctionSpec>,
     ) -> Result<ContentId, ApiError> {
         let wasm_to_hash = wasm.clone();
         let cid = tokio::task::spawn_blocking(move || ContentId::of(&wasm_to_hash))
@@ -121,8 +121,10 @@ impl Deployer {
             .prepare(cid, wasm.clone())
             .await
             .map_err(errors::module_at_deploy)?;
-        spec.map_or(Ok(()), |spec| module.check(spec))
-            .map_err(errors::module_at_deploy)?;
+        if let Some(spec) = &mut spec {
+            spec.adapt_to_engine(module.engine_release());
+            module.check(spec).map_err(errors::module_at_deploy)?;
+        }
         self.meta
             .require_everywhere(self.runtime.release_needed(&module))?;
         if self.store_blob(wasm, REPLICATION_TIMEOUT).await? == cid {

@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::bytes::{name, return_bytes};
@@ -25,7 +24,7 @@ pub(crate) const FAMILY: &[Import<()>] = &[
     // A value from `env` in `function.yaml`.
     import!([no_effect, last_error: go rust js] bytes get_env(name: Slice) = env),
     // The microseconds until the timeout, or until the longest time that a long request may last.
-    import!([no_effect, never] get_time_left() -> i64 = time_left).since(Release::WASI_ENV),
+    import!([no_effect, never] get_time_left() -> i64 = time_left),
 ];
 
 fn time_left(caller: &mut Caller<'_, Guest>) -> i64 {

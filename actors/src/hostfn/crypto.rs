@@ -18,15 +18,15 @@ const DATA_MAX_BYTES: usize = 16 * MIB;
 
 pub(crate) const FAMILY: &[Import] = &[
     // The `MD5`, `SHA-1`, `SHA-256`, `SHA-384` or `SHA-512` digest, as `name` selects.
-    import!([no_effect, last_error: js] bytes crypto_digest(name: Slice, data: Slice) = digest),
+    import!([no_effect, last_error: retired] bytes crypto_digest(name: Slice, data: Slice) = digest),
     // A [signature](#signature-algorithms). `name` is the algorithm.
     import!([no_effect, last_error: js] bytes crypto_sign(name: Slice, key: Slice, data: Slice) = sign),
     // 1 if the signature is valid. `name` is the algorithm.
-    import!([no_effect, last_error: js] crypto_verify(name: Slice, key: Slice, data: Slice, signature: Slice) -> u32 = verify),
+    import!([no_effect, last_error: retired] crypto_verify(name: Slice, key: Slice, data: Slice, signature: Slice) -> u32 = verify),
     // A new private key for `ES256` or `ES384`. `name` is the algorithm.
-    import!([no_effect, last_error: js] bytes crypto_generate_key(name: Slice) = generate_key),
+    import!([no_effect, last_error: retired] bytes crypto_generate_key(name: Slice) = generate_key),
     // The public key for a 32-byte seed.
-    import!([no_effect, last_error: js] bytes crypto_ed25519_public_key(seed: Slice) = public_key),
+    import!([no_effect, last_error: retired] bytes crypto_ed25519_public_key(seed: Slice) = public_key),
 ];
 
 /// Decodes an algorithm's name. Invalid UTF-8 counts as an unknown algorithm.

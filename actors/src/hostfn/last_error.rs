@@ -1,7 +1,6 @@
 //! How a host function records its failure, and `last_error`, with which the guest reads it.
 
 use orama_proto::host_error::HostError;
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::CallerContext;
@@ -11,8 +10,7 @@ use crate::runtime::import::{HostResult, Import, import};
 
 pub(crate) const FAMILY: &[Import] = &[
     // [Why the latest call failed](#errors): `{"code","message","outcome_unknown"}`. Empty if it succeeded.
-    import!([no_effect, never: go rust js] bytes last_error() = last_error)
-        .since(Release::LAST_ERROR),
+    import!([no_effect, never: go rust js] bytes last_error() = last_error),
 ];
 
 async fn last_error(mut caller: Caller<'_, Guest>) -> HostResult {

@@ -1,14 +1,13 @@
 //! Host functions that write to the invocation's log.
 
 use orama_proto::invocation::LogLevel;
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Slice, split};
 
-/// The prefix byte with which older SDKs make `log_error` act as `log_warn`.
+/// The prefix byte with which the SDKs of modules from before 0.3.19 make `log_error` act as `log_warn`.
 const WARNING: u8 = 0xff;
 /// The same for `log_handler_failure`.
 const FAILURE: u8 = 0xfe;
@@ -17,16 +16,14 @@ pub(crate) const FAMILY: &[Import] = &[
     // Writes a line to the invocation's log.
     import!([no_effect, never: go rust js] log_info(message: Slice) = info),
     // Writes a warning to the invocation's log.
-    import!([no_effect, never: go rust js] log_warn(message: Slice) = warn)
-        .since(Release::LAST_ERROR),
-    // Writes an error to the invocation's log. A first byte of 0xFF makes it `log_warn`, and 0xFE `log_handler_failure`.
+    import!([no_effect, never: go rust js] log_warn(message: Slice) = warn),
+    // Writes an error to the invocation's log.
     import!([no_effect, never: go rust js] log_error(message: Slice) = error),
     // Writes an error to the log, and counts it as the failure of a WebSocket's handler. The socket stays open.
-    import!([no_effect, never: go rust js] log_handler_failure(message: Slice) = handler_failure)
-        .since(Release::LAST_ERROR),
+    import!([no_effect, never: go rust js] log_handler_failure(message: Slice) = handler_failure),
     // Sends stdout to the log for the rest of the invocation, with what was printed so far. It is for a command that
     // sets an HTTP response.
-    import!([no_effect, never] log_stdout() = stdout).since(Release::WASI_ENV),
+    import!([no_effect, never] log_stdout() = stdout),
 ];
 
 #[derive(Clone, Copy)]

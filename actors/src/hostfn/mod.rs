@@ -8,6 +8,7 @@ pub(crate) mod context;
 pub(crate) mod crypto;
 pub(crate) mod last_error;
 pub(crate) mod log;
+pub(crate) mod message;
 pub(crate) mod native;
 pub(crate) mod not_offered;
 pub(crate) mod sql_session;

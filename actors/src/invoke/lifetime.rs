@@ -11,8 +11,8 @@ use crate::runtime::waits::WaitKind;
 use crate::runtime::{HttpExchange, ResponsePart, next_invocation, operations};
 
 pub(crate) const FAMILY: &[Import] = &[
-    // 1 if the function has `compatibility: workers`, else 0.
-    import!([no_effect, never: js] get_compatibility() -> u32 = compatibility),
+    // 1 if the function has `compatibility: workers`, else 0. Engines before 0.4 choose their mode by it.
+    import!([no_effect, never: retired] get_compatibility() -> u32 = compatibility),
     // With 1, sends the response or stdout now, and later failures are only logged. With 0, aborts a streaming
     // response. Needs [`compatibility: workers`](#http-responses).
     import!([no_effect, never: js] finish_response(is_complete: u32) = finish),

@@ -34,7 +34,7 @@ pub(super) const NOT_IN_CALL: &str = "requests cannot be sent while the module i
 
 pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
     // Sends an [outbound HTTP request](#outbound-http-requests).
-    import!([waits, in_result: go rust js_blocking] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
+    import!([waits, in_result: go rust] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
     // Starts a [streaming request](#streaming-requests-and-websockets), and returns its descriptor.
     import!([ticket, in_result: rust js] async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
     // Opens a [WebSocket to a server](#streaming-requests-and-websockets), and returns its descriptor.

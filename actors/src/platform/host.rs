@@ -76,6 +76,7 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with(hostfn::crypto::FAMILY, ())
         .with(hostfn::last_error::FAMILY, ())
         .with(hostfn::log::FAMILY, ())
+        .with(hostfn::message::FAMILY, ())
         .with(hostfn::not_offered::FAMILY, ())
         .with(hostfn::trigger::FAMILY, ())
         .with_for_top_level(hostfn::web::FAMILY)

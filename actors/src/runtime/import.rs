@@ -131,6 +131,7 @@ impl<S> Import<S> {
 /// | `js_extended` | the same, in the extended engine only |
 /// | `js_deferred` | both engines. An object calls it after the turn although it does not wait, to keep its order |
 /// | `js_blocking` | both engines. It waits, and the runtime itself never calls it during an object's turn |
+/// | `retired` | nothing, and the reference omits it. Only deployed modules of earlier releases import it |
 ///
 /// `tests/tests/repository/host_functions.rs` generates the SDK bindings from these entries, and the rows of the
 /// reference from the comments above them.

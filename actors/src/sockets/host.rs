@@ -39,8 +39,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!([no_effect, last_error: go rust js] bytes get_ws_client_id() = client_id),
     // Sends a frame to a client. An empty ID means the current client. 1 on success.
     import!([waits, last_error: go rust] async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
-    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). 1 on success. With 8 and the client
-    // `user:SUBJECT`, it is `ws_disconnect_user`.
+    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). 1 on success.
     import!([waits, last_error: go rust js] async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
     // Closes all sockets of an end user. 1 on success.
     import!([waits, last_error: go rust js] async ws_disconnect_user(subject: Slice) -> u32 = disconnect_user(clients)),
@@ -48,8 +47,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!([waits, last_error: go rust js] async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
     // Subscribes a client to a topic. 1 on success.
     import!([waits, last_error: go rust js] async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
-    // Unsubscribes a client from a topic. 1 on success. With the client `user:SUBJECT`, it is
-    // `ws_pubsub_unbridge_user`.
+    // Unsubscribes a client from a topic. 1 on success.
     import!([waits, last_error: go rust js] async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
     // Unsubscribes all clients of an end user from a topic. 1 on success.
     import!([waits, last_error: go rust js] async ws_pubsub_unbridge_user(subject: Slice, topic: Slice) -> u32 = unbridge_user(clients)),

@@ -228,7 +228,8 @@ settings! {
     /// Limits on the requests of each caller and each client address, counted across the cluster.
     #[in_metadata(serde(deserialize_with = "crate::rate_limit::unless_off"))]
     rate_limit: RateLimit;
-    /// Whose rules a JavaScript function follows for I/O and for the end of an invocation.
+    /// Whose rules a JavaScript function follows for I/O and for the end of an invocation. A script that was built with
+    /// 0.4 or later always gets `workers`.
     compatibility: Compatibility;
     /// Whether a public function authenticates its callers itself: it receives `Authorization` and `X-API-Key`.
     own_auth: bool;
@@ -287,7 +288,8 @@ pub enum ReadConsistency {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Compatibility {
-    /// I/O is serial, the response waits for `waitUntil`, and an unhandled rejection fails the invocation.
+    /// I/O is serial, the response waits for `waitUntil`, and an unhandled rejection fails the invocation. Only
+    /// scripts that were built before 0.4 have this mode.
     #[default]
     Orama,
     /// As in Cloudflare Workers: I/O is concurrent, `waitUntil` continues after the response, and an unhandled

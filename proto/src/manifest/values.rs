@@ -82,12 +82,14 @@ impl FromYaml for Vec<QueueConsumer> {
 impl FromYaml for Compatibility {
     fn from_yaml(key: &str, value: &Yaml, _: Range) -> Result<Self, ManifestError> {
         match value.text() {
-            Some("orama") => Ok(Self::Orama),
             Some("workers") => Ok(Self::Workers),
-            _ => Err(invalid(
+            Some("orama") => Err(invalid(
                 key,
-                format!("must be workers or orama (got {value})"),
+                "can no longer be orama: remove the line. JavaScript's I/O is then concurrent; the changelog of \
+                 0.4.0 lists the differences"
+                    .into(),
             )),
+            _ => Err(invalid(key, format!("must be workers (got {value})"))),
         }
     }
 }

@@ -133,8 +133,6 @@ func TestParallelTestsGetTheirOwnErrors(t *testing.T) {
 		switch key := string(call.Bytes[0]); key {
 		case "missing":
 			fmt.Fprint(w, `{"bytes":"","number":0}`)
-		case "old node":
-			fmt.Fprint(w, `{"bytes":"","number":0,"warning":"a warning"}`)
 		default:
 			fmt.Fprintf(w, `{"bytes":"","number":0,"last_error":{"code":%q,"message":"m","outcome_unknown":false}}`, key)
 		}
@@ -155,9 +153,6 @@ func TestParallelTestsGetTheirOwnErrors(t *testing.T) {
 	}
 	for range codes {
 		<-done
-	}
-	if _, err := CacheGet("old node", new(int)); fmt.Sprint(err) != "cache get: a warning (INTERNAL)" {
-		t.Errorf("got %v", err)
 	}
 }
 

@@ -27,6 +27,28 @@ func logInfo(message unsafe.Pointer, length uint32) {
 
 func logError(message unsafe.Pointer, length uint32) { logInfo(message, length) }
 
+// messageBytes needs no node, so that any test can decode an event that it has written.
+func messageBytes(envelope unsafe.Pointer, length uint32) uint64 {
+	var fields struct {
+		Data   json.RawMessage
+		Text   *string `json:"data_text"`
+		Binary []byte  `json:"data_base64"`
+	}
+	err := json.Unmarshal(at(envelope, length), &fields)
+	if err == nil && fields.Text == nil && bytes.HasPrefix(fields.Data, []byte(`"`)) {
+		err = json.Unmarshal(fields.Data, &fields.Text)
+	}
+	result := nodeResult{Bytes: fields.Data}
+	if err != nil {
+		result = nodeResult{LastError: &native.Error{Code: "INVALID_ARGUMENT", Message: err.Error()}}
+	} else if fields.Binary != nil {
+		result.Bytes = fields.Binary
+	} else if fields.Text != nil {
+		result.Bytes = []byte(*fields.Text)
+	}
+	return result.recorded().kept()
+}
+
 // at copies an argument. The copy is never nil, which JSON would encode as null.
 func at(start unsafe.Pointer, length uint32) []byte {
 	return append([]byte{}, unsafe.Slice((*byte)(start), length)...)
@@ -103,9 +125,6 @@ func goroutineID() string {
 
 // recorded keeps the error of a call for last_error.
 func (result nodeResult) recorded() nodeResult {
-	if result.LastError == nil && result.Warning != "" {
-		result.LastError = &native.Error{Code: "INTERNAL", Message: result.Warning}
-	}
 	if result.LastError == nil {
 		lastErrors.Delete(goroutineID())
 	} else {

@@ -14,10 +14,6 @@ func cacheGet(key unsafe.Pointer, keyLen uint32) uint64 {
 	return onNode("cache_get", at(key, keyLen)).kept()
 }
 
-func cacheIncrBy(key unsafe.Pointer, keyLen uint32, by int64) int64 {
-	return onNode("cache_incr_by", at(key, keyLen), by).Number
-}
-
 func cacheIncrTTL(key unsafe.Pointer, keyLen uint32, by int64, ttl int64) int64 {
 	return onNode("cache_incr_ttl", at(key, keyLen), by, ttl).Number
 }

@@ -10,9 +10,6 @@ func cacheDelete(key unsafe.Pointer, keyLen uint32) uint32
 //go:wasmimport env cache_get
 func cacheGet(key unsafe.Pointer, keyLen uint32) uint64
 
-//go:wasmimport env cache_incr_by
-func cacheIncrBy(key unsafe.Pointer, keyLen uint32, by int64) int64
-
 //go:wasmimport env cache_incr_ttl
 func cacheIncrTTL(key unsafe.Pointer, keyLen uint32, by int64, ttl int64) int64
 
@@ -186,6 +183,9 @@ func logInfo(message unsafe.Pointer, messageLen uint32)
 
 //go:wasmimport env log_warn
 func logWarn(message unsafe.Pointer, messageLen uint32)
+
+//go:wasmimport env message_bytes
+func messageBytes(envelope unsafe.Pointer, envelopeLen uint32) uint64
 
 //go:wasmimport env next_invocation
 func nextInvocation(exitCode uint32) uint32

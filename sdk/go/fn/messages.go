@@ -30,42 +30,22 @@ type Event[Data any] struct {
 
 // completeEvent sets the Bytes of an Event that was decoded from the envelope. An UnmarshalJSON method would take over
 // the decoding of every struct that embeds an Event.
-func completeEvent(envelope []byte, into any) {
+func completeEvent(envelope []byte, into any) error {
 	if pointer := reflect.ValueOf(into).Elem(); pointer.Kind() == reflect.Ptr && !pointer.IsNil() {
 		into = pointer.Interface()
 	}
 	// Other input may have left nil a pointer through which the Event is embedded.
-	if event, ok := into.(interface{ setBytes([]byte) }); ok && bytes.Contains(envelope, []byte(`"topic"`)) {
-		event.setBytes(envelope)
+	if event, ok := into.(interface{ setBytes([]byte) error }); ok && bytes.Contains(envelope, []byte(`"topic"`)) {
+		return event.setBytes(envelope)
 	}
+	return nil
 }
 
-func (e *Event[Data]) setBytes(envelope []byte) {
-	if e == nil || e.Topic == "" {
-		return
+func (e *Event[Data]) setBytes(envelope []byte) (err error) {
+	if e != nil && e.Topic != "" {
+		e.Bytes, err = optionalBytes("event", lockHost(), messageBytes(raw(envelope)))
 	}
-	var data, exactText []byte
-	in := jsonReader{data: envelope}
-	for ok := in.enter('{'); ok && in.more(); {
-		name := in.text()
-		value := in.raw()
-		switch {
-		case name == "data_base64" && string(value) != "null":
-			return
-		case name == "data_text":
-			exactText = value
-		case name == "data":
-			data = value
-		}
-	}
-	if exactText != nil {
-		data = exactText
-	}
-	if message := (jsonReader{data: data}); message.peek() == '"' {
-		e.Bytes = []byte(message.text())
-	} else {
-		e.Bytes = bytes.Clone(data)
-	}
+	return err
 }
 
 // Message is a topic and a payload. Data is a []byte or a string; other types are sent as JSON.

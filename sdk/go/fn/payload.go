@@ -141,8 +141,7 @@ func unmarshal(data []byte, into any) error {
 	if err := json.Unmarshal(data, into); err != nil {
 		return err
 	}
-	completeEvent(data, into)
-	return nil
+	return completeEvent(data, into)
 }
 
 // decodeJSON is the inverse of encodeJSON. Unlike unmarshal, it rounds no number in an `any`, and replaces no text.
@@ -163,8 +162,7 @@ func decodeJSON(data []byte, into any) error {
 	if len(bytes.Trim(data[decoder.InputOffset():], " \t\r\n")) > 0 {
 		return errors.New("more data follows the JSON value")
 	}
-	completeEvent(data, into)
-	return nil
+	return completeEvent(data, into)
 }
 
 // hasLoneSurrogate finds what JavaScript writes for a string that was cut inside an emoji.

@@ -55,7 +55,7 @@ static const struct {
 static volatile bool is_import_missing;
 
 // A node links an import that it does not know to a stub, which calls this and returns 0.
-EXPORT("orama_import_missing") void orama_import_missing(void) { is_import_missing = true; }
+EXPORT("orama_import_unknown") void orama_import_unknown(void) { is_import_missing = true; }
 
 static JSValue throw_unsupported(JSContext *js, const char *name) {
     JSValue error = JS_NewPlainError(js, "%s needs a newer node", name);

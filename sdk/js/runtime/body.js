@@ -49,7 +49,7 @@ function asText(content) {
 const asJson = (content) => JSON.parse(asText(content));
 
 /** Calls a function with each chunk of a body's stream. */
-export function eachChunk(stream, onChunk) {
+function eachChunk(stream, onChunk) {
   const source = stateOf(stream);
   const { promise, resolve, reject } = deferred();
   // It must not refer to itself: a cycle would keep the buffer of `onChunk` until the next garbage collection.

@@ -2,7 +2,6 @@
 import { host } from "orama:native";
 import { invalid, text } from "./arguments.js";
 import { payload, toJson } from "./encoder.js";
-import { isWorkers } from "./loop.js";
 import { inObject } from "./operations.js";
 import { OramaError, errorIn, parsed } from "./platform.js";
 import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, joined, sendSql } from "./sql-queue.js";
@@ -26,51 +25,42 @@ function checked(response) {
   throw error;
 }
 
-const parseResponse = (bytes) => checked(parsed(bytes));
-
 function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) {
   return { rows, rowsAffected: rows_affected, lastInsertId: last_insert_id, ...(rows_cut && { rowsCut: true }) };
 }
-
-const runBlocking = (call, statement) => parseResponse(call(statement.sql, argumentsOf(statement)));
 
 const queued = (statement) => sendSql(QUERIES, operation(statement, "query"), READ);
 const rowsOf = (envelope) => checked(checked(envelope).results[0]).rows;
 
 function execAndPublish(request, topic, message) {
   finishStatements();
-  return parseResponse(host.exec_and_publish(request, topic, message));
+  return checked(parsed(host.exec_and_publish(request, topic, message)));
 }
 
-// Blocking calls do not `await`, so that the stack of their errors shows the caller.
 /** @type {typeof import("orama").db} */
 export const db = {
   async query(first, ...args) {
-    const statement = statementOf(first, args);
-    return isWorkers() ? rowsOf(await queued(statement)) : runBlocking(host.db_query_v2, statement).rows;
+    return rowsOf(await queued(statementOf(first, args)));
   },
 
   async first(first, ...args) {
-    const statement = statementOf(first, args);
-    return (isWorkers() ? rowsOf(await queued(statement)) : runBlocking(host.db_query_v2, statement).rows)[0];
+    return rowsOf(await queued(statementOf(first, args)))[0];
   },
 
   async exec(first, ...args) {
-    const statement = statementOf(first, args);
-    if (!isWorkers()) return result(runBlocking(host.db_execute_v2, statement));
-    const envelope = await sendSql(TRANSACTION, operation(statement, "exec"), WRITE);
+    const envelope = await sendSql(TRANSACTION, operation(statementOf(first, args), "exec"), WRITE);
     if (envelope.error) throw errorIn(envelope);
     return result(envelope.results[0]);
   },
 
   async transaction(...statements) {
-    const envelope = sendSql(TRANSACTION, operations(statements, "exec"), WRITE);
-    return checked(isWorkers() ? await envelope : envelope).results.map(result);
+    const envelope = await sendSql(TRANSACTION, operations(statements, "exec"), WRITE);
+    return checked(envelope).results.map(result);
   },
 
   async snapshot(...statements) {
-    const envelope = sendSql(QUERIES, operations(statements, "query"), READ_ALONE);
-    return checked(isWorkers() ? await envelope : envelope).results.map((item) => checked(item).rows ?? []);
+    const envelope = await sendSql(QUERIES, operations(statements, "query"), READ_ALONE);
+    return checked(envelope).results.map((item) => checked(item).rows ?? []);
   },
 
   async execAndPublish(topic, message, ...statements) {

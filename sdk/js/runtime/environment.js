@@ -6,7 +6,6 @@ import { host, system } from "orama:native";
 import { d1 } from "./d1.js";
 import * as declared from "./declared.js";
 import { confidential } from "./inspect.js";
-import { isWorkers } from "./loop.js";
 import { OramaError, textOf, unlessFailed } from "./platform.js";
 
 const STDOUT = 1;
@@ -54,11 +53,10 @@ export const needsTopLevel = () => (reads.error || host.find_env(nameFilter) ? 1
 
 /**
  * Creates a view of the variables and secrets. Assignments change only this view.
- * @param {() => boolean} isComplete Whether secrets are listed too, and an empty variable is "" and not undefined.
  * @param {boolean} isText Whether the view has only strings, and no bindings.
  * @returns {Record<string, any>}
  */
-function view(isComplete, isText = false) {
+function view(isText = false) {
   const convert = isText ? String : (/** @type {unknown} */ value) => value;
   // Not resolved yet, because a binding may import this file before declared.js has run.
   const implicit = isText ? {} : { DB: d1 };
@@ -78,7 +76,7 @@ function view(isComplete, isText = false) {
       // Frameworks probe dozens of unset names for each page, and `find_env` rules one out in a single host call.
       const value = host.get_env(name) ?? (SECRET_NAME.test(name) ? secretOf(name) : null);
       if (value) return textOf(value);
-      if (isComplete() && find(name)[name] === "variable") return "";
+      if (find(name)[name] === "variable") return "";
       if (Object.hasOwn(bindings, name)) bound[name] = bindings[name];
     }
     if (Object.hasOwn(declared.vars, name)) {
@@ -88,7 +86,7 @@ function view(isComplete, isText = false) {
     return Object.hasOwn(bindings, name) ? bindings[name] : undefined;
   }
   function configured() {
-    if (!system.atTopLevel()) return Object.entries(find("")).filter(([, kind]) => kind === "variable" || isComplete());
+    if (!system.atTopLevel()) return Object.keys(find(""));
     reads.all = true;
     return [];
   }
@@ -112,11 +110,7 @@ function view(isComplete, isText = false) {
       defineProperty: (_, name, { value }) => write(name, convert(value)),
       deleteProperty: (_, name) => write(name, undefined),
       ownKeys: () => [
-        ...new Set([
-          ...configured().map(([name]) => name),
-          ...(isComplete() ? Object.keys({ ...declared.vars, ...ownBindings() }) : []),
-          ...assigned.keys(),
-        ]),
+        ...new Set([...configured(), ...Object.keys({ ...declared.vars, ...ownBindings() }), ...assigned.keys()]),
       ],
       getOwnPropertyDescriptor: (_, name) => describe(name),
     },
@@ -125,11 +119,11 @@ function view(isComplete, isText = false) {
   return proxy;
 }
 
-/** The `env` argument. Secrets are enumerable only with `compatibility: workers`; other scripts may serialize it. */
-export const environment = view(isWorkers);
+/** The `env` argument. */
+export const environment = view();
 /** `env` of `cloudflare:workers`. */
-export const importedEnvironment = view(() => true);
-export const processEnvironment = view(() => true, true);
+export const importedEnvironment = view();
+export const processEnvironment = view(true);
 
 export function nextTick(callback, ...args) {
   if (typeof callback !== "function") throw new TypeError("nextTick needs a function");

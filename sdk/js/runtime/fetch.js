@@ -1,14 +1,10 @@
-// `fetch`. With `compatibility: workers`, a request is an operation and its body a stream. Otherwise the host
-// buffers the whole response, and no JavaScript runs in the meantime. A request whose own body is streamed is always an
-// operation.
+// `fetch`. A request is an operation, and its response's body a stream.
 import { host } from "orama:native";
 import { asBytes, isStream, takeContent } from "./body.js";
-import { concat, decode, encode } from "./bytes.js";
+import { decode, encode } from "./bytes.js";
 import { console } from "./console.js";
 import { acceptsGzip, gunzipped, isGzip } from "./gzip-body.js";
-import { afterDueTimers, isWorkers } from "./loop.js";
 import { Operation, inObject } from "./operations.js";
-import { lastError } from "./platform.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse, webSockets } from "./response.js";
@@ -43,22 +39,14 @@ export async function fetch(input, init) {
     console.warn("fetch ignores `Upgrade: websocket`: set `build.engine` to `extended` in function.yaml");
   }
   // A script may read the body, so of its own or its client's encodings, only gzip is asked for.
-  if (isWorkers() || request.headers.has("accept-encoding"))
-    headers.push(["accept-encoding", acceptsGzip(request) && !request.headers.has("range") ? "gzip" : "identity"]);
+  headers.push(["accept-encoding", acceptsGzip(request) && !request.headers.has("range") ? "gzip" : "identity"]);
   // Only a client can get a body compressed, and an object has none.
-  if (isWorkers() && !inObject && (method !== "HEAD" || acceptsGzip(request))) headers.push(["proxy-keep-gzip", "1"]);
+  if (!inObject && (method !== "HEAD" || acceptsGzip(request))) headers.push(["proxy-keep-gzip", "1"]);
   const head = { method, url, headers, redirect };
   if (body instanceof Upload)
     return streamed(start({ ...head, stream: true, length: body.length }, ""), method, signal, body);
   // Not awaited, so that the request's body is freed now that the host has a copy.
-  if (isWorkers()) return streamed(start(head, body), method, signal);
-
-  // The result is created before the `await`, so that an error's stack trace includes the caller.
-  const result = redirect === "follow" ? buffered(head, body) : collected(start(head, body), method);
-  await afterDueTimers();
-  signal?.throwIfAborted();
-  if (result instanceof Error) throw result;
-  return result;
+  return streamed(start(head, body), method, signal);
 }
 
 /**
@@ -81,31 +69,6 @@ const start = (head, body) => new Operation(host.fetch_start(JSON.stringify(head
 function responseOf(head, content) {
   const { url, status, headers, status_text: statusText, redirected } = head;
   return fetchedResponse(url, status, headers, content, { statusText, redirected });
-}
-
-/** Returns the response or an error. */
-function buffered({ method, url, headers }, body) {
-  const bytes = host.http_fetch(method, url, JSON.stringify(Object.fromEntries(headers)), body);
-  const response = bytes ? JSON.parse(decode(bytes)) : { error: "there is no memory for the response" };
-  if (response.error) {
-    const details = lastError();
-    return Object.assign(failure(response.error), { code: details?.code, outcomeUnknown: details?.outcomeUnknown });
-  }
-  const content = response.body_base64 ? Uint8Array.fromBase64(response.body_base64) : response.body;
-  return fetchedResponse(url, response.status, response.headers, method === "HEAD" ? null : content);
-}
-
-/** Like `buffered`, but reads from an operation. Used when redirects must not be followed, as `http_fetch` does. */
-function collected(operation, method) {
-  try {
-    const head = JSON.parse(decode(operation.nextSync().data));
-    const chunks = [];
-    for (let frame; (frame = operation.nextSync()); ) chunks.push(frame.data);
-    return responseOf(head, method === "HEAD" ? null : concat(chunks));
-  } catch (error) {
-    operation.cancel();
-    return failure(/** @type {Error} */ (error)?.message ?? "there is no memory for the response");
-  }
 }
 
 /** @param {Upload} [upload] The request's body, which is sent while the response is awaited and read. */

@@ -1,7 +1,6 @@
 // `Headers`.
 import { system } from "orama:native";
 import { tag } from "./bytes.js";
-import { isWorkers } from "./loop.js";
 import { isObject } from "./streams/arguments.js";
 
 export const { lowerToken } = system;
@@ -19,11 +18,10 @@ function checkedValue(name, value) {
   if (typeof value !== "string") value = `${value}`;
   if (isHeaderValue(value)) return value;
   value = value.replace(/^[\t\n\r ]+|(?<![\t\n\r ])[\t\n\r ]+$/g, "");
-  // Cloudflare sends characters beyond Latin-1 as UTF-8.
-  if (isWorkers() && !/[\0\r\n]/.test(value)) return value.toWellFormed();
   // The value may be a credential, so the message leaves it out.
-  if (!isHeaderValue(value)) throw new TypeError(`the value of the header "${name}" is invalid`);
-  return value;
+  if (/[\0\r\n]/.test(value)) throw new TypeError(`the value of the header "${name}" is invalid`);
+  // Cloudflare sends characters beyond Latin-1 as UTF-8.
+  return value.toWellFormed();
 }
 
 const joined = (name, values) => (values.length === 1 ? values[0] : values.join(name === "cookie" ? "; " : ", "));

@@ -14,11 +14,10 @@ const DELAY_MAX = 2 ** 31 - 1;
 /** While timers are due, operations are polled once in this many milliseconds, and not before each timer. */
 const POLL_INTERVAL = 1;
 const PENDING = Symbol();
-/** The result of `get_compatibility` for `compatibility: workers`. */
-const WORKERS = 1;
 const STUCK = "the function waits for a promise that nothing is left to settle";
 
-let atTopLevel = true;
+/** Unlike `system.atTopLevel()`, this is also true while an instance runs the top level again. */
+export let atTopLevel = true;
 /** @type {{ log: (label: string, error: unknown, isUncaught?: boolean) => void, beforeWait: () => void }} */
 let hooks;
 let lastId = 0;
@@ -37,8 +36,6 @@ let backgroundFailure;
 let interruption;
 /** The promise that `runUntil` waits for. Its rejection is thrown there, so it is not unhandled. */
 let mainPromise;
-/** @type {boolean | undefined} An instance serves only one version of a function, so `reset` keeps this. */
-let isWorkersCache;
 /** Whether the script's state may be half updated, because of an uncaught error or of work that was dropped. */
 let isDamaged = false;
 
@@ -50,9 +47,6 @@ export function leaveTopLevel(newHooks) {
   atTopLevel = false;
   hooks = newHooks;
 }
-
-/** Whether the function has `compatibility: workers`. False at the top level, which all functions share. */
-export const isWorkers = () => !atTopLevel && (isWorkersCache ??= host.get_compatibility() === WORKERS);
 
 let ignoresTopLevel = false;
 /** As on Cloudflare, an unhandled rejection at the top level then does not fail the deploy. */
@@ -94,17 +88,11 @@ export const clearTimeout = (id) => timers.remove(id);
 /** @type {TimerQueue["setPassive"]} */
 export const setPassive = (id, isPassive) => timers.setPassive(id, isPassive);
 
-/** Resolves after the timers that became due during a host call have fired. */
-export function afterDueTimers() {
-  turnStart = undefined;
-  if (timers.first?.due <= system.now()) return new Promise((resolve) => setImmediate(resolve));
-}
-
 /** Keeps the invocation running until the promise settles. */
 export function waitUntil(promise) {
   const settled = Promise.resolve(promise).finally(() => backgroundWork.delete(settled));
   backgroundWork.add(settled);
-  if (!isWorkers()) return;
+  if (atTopLevel) return;
   settled.catch((reason) => {
     backgroundFailure ??= { reason };
     hooks.log("a promise passed to waitUntil was rejected", reason);
@@ -115,9 +103,9 @@ export function waitUntil(promise) {
 export const keepRunning = (work) => backgroundWork.add(work);
 export const finished = (work) => backgroundWork.delete(work);
 
-/** Fails the invocation for an exception that nothing catches, or with `compatibility: workers` only logs it. */
+/** Logs an exception that nothing catches. At the top level, it fails the script. */
 function uncaught(label, error) {
-  if (!isWorkers()) throw error;
+  if (atTopLevel) throw error;
   isDamaged = true;
   hooks.log(label, error, true);
 }
@@ -131,7 +119,7 @@ function runJobs() {
       continue;
     }
     if (unhandled.size === 0) return;
-    if (isWorkers()) unhandled.delete(mainPromise);
+    unhandled.delete(mainPromise);
     const reasons = [...unhandled.values()];
     unhandled.clear();
     for (const reason of reasons) uncaught("unhandled rejection", reason);
@@ -173,9 +161,8 @@ function turn() {
   return true;
 }
 
-/** Hands the loop's state to a Durable Object, which has a loop of its own. Uncaught errors are then only logged. */
+/** Hands the loop's state to a Durable Object, which has a loop of its own. */
 export function enterObject() {
-  isWorkersCache = true;
   const beginTurn = () => (turnStart = undefined);
   return { timers, backgroundWork, schedule, runJobs, uncaught, beginTurn, lastTimerId: () => lastId };
 }
@@ -206,7 +193,7 @@ export function runUntil(value, shouldStop) {
 /** Whether there is background work that the response does not wait for. */
 export function outlivesResponse() {
   runJobs();
-  return backgroundWork.size > 0 && isWorkers();
+  return backgroundWork.size > 0;
 }
 
 /** Like `runUntil`, but then waits for the background work, and drops the remaining timers and operations. */
@@ -214,7 +201,7 @@ export function settle(value) {
   value = runUntil(value);
   while (!endIfIdle()) {
     if (turn()) continue;
-    if (!isWorkers()) throw new Error(STUCK);
+    if (atTopLevel) throw new Error(STUCK);
     backgroundFailure ??= { reason: new Error(STUCK) };
     host.log_error("a promise passed to waitUntil can never settle, so the invocation ends without it");
     backgroundWork.clear();
@@ -227,6 +214,8 @@ export function settle(value) {
 export function endIfIdle() {
   runJobs();
   if (backgroundWork.size > 0) return false;
+  // An instance that runs the top level again may start an operation there, which its handler awaits.
+  if (atTopLevel) return true;
   if (timers.first) dropTimers();
   forgetOperations();
   forgetStatements();
@@ -234,7 +223,7 @@ export function endIfIdle() {
   return true;
 }
 
-/** Like `settle`, but a failure of the background work is thrown in either mode. */
+/** Like `settle`, but a failure of the background work is thrown. */
 export function settleAll(value) {
   value = settle(value);
   if (backgroundFailure) throw backgroundFailure.reason;

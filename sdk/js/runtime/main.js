@@ -15,7 +15,7 @@ import {
   withholdExports,
   workflowClasses,
 } from "./handlers.js";
-import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
+import { atTopLevel, isReusable, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
 import { inObject } from "./operations.js";
 import { Failure } from "./platform.js";
 import { report } from "./report.js";
@@ -84,7 +84,7 @@ function fail(error) {
   // For an expected failure, the exit code is the HTTP status and the last line of stderr is the message.
   const isExpected = error instanceof Failure;
   system.write(STDERR, isExpected ? error.message.replaceAll("\n", " ") : report(error));
-  if (isWorkers() && outlivesResponse()) {
+  if (!atTopLevel && outlivesResponse()) {
     host.finish_response(0);
     settle();
   }
@@ -240,7 +240,7 @@ function callSocketHandler(name, ...args) {
     return true;
   } catch (error) {
     logFailure(report(error), error);
-    if (isWorkers()) settle();
+    settle();
     reset();
     return false;
   }

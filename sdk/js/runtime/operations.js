@@ -100,7 +100,7 @@ export class Operation {
       this.#resolve = resolve;
       waiting.set(this.descriptor, () => {
         try {
-          resolve(this.nextSync());
+          resolve(this.#read());
         } catch (error) {
           reject(error);
         }
@@ -109,10 +109,10 @@ export class Operation {
   }
 
   /**
-   * Like `next`, but no JavaScript runs until the frame is there.
+   * Reads a frame that has begun to arrive. No JavaScript runs until all of it is there.
    * @returns {Frame | undefined}
    */
-  nextSync() {
+  #read() {
     try {
       while (this.descriptor) {
         const frame = system.readFrame(this.descriptor);

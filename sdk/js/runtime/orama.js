@@ -7,7 +7,6 @@ import { decode } from "./bytes.js";
 import { durableObjects as namespaceOf } from "./declared.js";
 import { jsonOrBytes, payload, readerOf, toJson } from "./encoder.js";
 import { calls } from "./host-calls.js";
-import { isWorkers } from "./loop.js";
 import { Operation, inObject } from "./operations.js";
 import { OramaError, duration, errorIn, textOf, throwLastError, unlessFailed } from "./platform.js";
 import { afterWrites, finishWrites } from "./sql-queue.js";
@@ -197,22 +196,18 @@ export async function publishBatch(messages) {
 /** The kind of frame in which `function_invoke_start` returns the output. The other one holds an error. */
 const OUTPUT = 1;
 
-async function invokeInParallel(name, input) {
-  const result = afterWrites().function_invoke_start(name, input);
-  const operation = new Operation(inObject ? await result : result);
-  const { kind, data } = /** @type {import("./operations.js").Frame} */ (await operation.next());
-  operation.cancel();
-  if (kind === OUTPUT) return data;
-  const error = errorIn(JSON.parse(decode(data)));
-  host.log_error(`invoke: ${error.message}`);
-  throw error;
-}
-
 export async function invoke(name, input, form = "json") {
   const read = readerOf(form);
   name = text(name, "the function's name");
-  if (isWorkers()) return read(await invokeInParallel(name, jsonOrBytes(input)));
-  return read(host.function_invoke(name, jsonOrBytes(input)) ?? throwLastError());
+  const bytes = jsonOrBytes(input);
+  const result = afterWrites().function_invoke_start(name, bytes);
+  const operation = new Operation(inObject ? await result : result);
+  const { kind, data } = /** @type {import("./operations.js").Frame} */ (await operation.next());
+  operation.cancel();
+  if (kind === OUTPUT) return read(data);
+  const error = errorIn(JSON.parse(decode(data)));
+  host.log_error(`invoke: ${error.message}`);
+  throw error;
 }
 
 /** Sends a request about a scheduled invocation or a workflow run. In a Durable Object, it returns a promise. */

@@ -4,7 +4,6 @@ import { Body, copyContent, extract, hasContent, setContent, takeContent } from 
 import { decode, tag } from "./bytes.js";
 import { AbortSignal } from "./events.js";
 import { Headers, headersFrom, listsOf, lowerToken } from "./headers.js";
-import { isWorkers } from "./loop.js";
 import { streamedBody } from "./request-body.js";
 import { dictionary } from "./streams/arguments.js";
 import { URL } from "./url.js";
@@ -86,11 +85,10 @@ export class Request extends Body {
     incomingRequest = (head, body) => {
       const request = new Request(EMPTY);
       request.#head = head ?? { method: "POST", url: "http://function/", headers: {} };
-      if (isWorkers())
-        request.#options = hasCf ? { redirect: INCOMING_OPTIONS.redirect, cf: newCf() } : INCOMING_OPTIONS;
+      request.#options = hasCf ? { redirect: INCOMING_OPTIONS.redirect, cf: newCf() } : INCOMING_OPTIONS;
       if (body === null) setContent(request, streamedBody(request.headers.get("content-length")));
       else if (body?.length > 0) setContent(request, body);
-      else if (head && isWorkers() && request.method !== "GET" && hasEmptyBody(request)) setContent(request, "");
+      else if (head && request.method !== "GET" && hasEmptyBody(request)) setContent(request, "");
       return request;
     };
     signalOf = (request) => request.#signal;

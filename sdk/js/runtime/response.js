@@ -3,7 +3,6 @@ import { system } from "orama:native";
 import { Body, PLAIN_TEXT, copyContent, extract, setContent } from "./body.js";
 import { tag } from "./bytes.js";
 import { Headers, guarded, headersFrom, listsOf } from "./headers.js";
-import { isWorkers } from "./loop.js";
 import { withPrefix } from "./request.js";
 import { ReadableStream, sized } from "./streams/readable.js";
 import { URL } from "./url.js";
@@ -18,8 +17,6 @@ for (const type of ["application/json", PLAIN_TEXT, "text/html; charset=UTF-8", 
   COMMON_HEADERS[type] = jsonOfType(type);
 
 const hasNoBody = (status) => status === 204 || status === 205 || status === 304 || status === 101;
-/** Makes headers immutable, but only with `compatibility: workers`: other scripts may rely on changing them. */
-const immutable = (headers) => (isWorkers() ? guarded(headers) : headers);
 
 /**
  * Drops `Content-Encoding` if the body is not actually compressed. Cloudflare would compress it, but Orama does not.
@@ -72,7 +69,7 @@ export class Response extends Body {
       const response = new Response();
       response.#status = status;
       response.#details = { statusText, url, type: "basic", redirected, webSocket };
-      response.#headers = immutable(headersFrom(headers));
+      response.#headers = guarded(headersFrom(headers));
       const length = response.#headers.get("content-length");
       if (length && content instanceof ReadableStream) sized(content, Number(length));
       setContent(response, hasNoBody(status) ? null : content);
@@ -108,7 +105,7 @@ export class Response extends Body {
       }
       if (statusText !== "") {
         this.#details = { ...this.#details, statusText: `${statusText}` };
-        if (!STATUS_TEXT.test(statusText) && isWorkers()) throw new TypeError("statusText has an invalid character");
+        if (!STATUS_TEXT.test(statusText)) throw new TypeError("statusText has an invalid character");
       }
       if (headers !== undefined && !(this.#contentType = system.onlyContentType(headers)))
         this.#headers = new Headers(headers);
@@ -121,7 +118,7 @@ export class Response extends Body {
   /** @param {Response} response @param {any} [content] @param {string} [type] */
   static #fill(response, content, type) {
     if (response.#status !== 200 && hasNoBody(response.#status)) {
-      if (content.length === 0 && isWorkers()) return setContent(response, null);
+      if (content.length === 0) return setContent(response, null);
       throw new TypeError(`a response with the status ${response.#status} cannot have a body`);
     }
     setContent(response, content);
@@ -141,7 +138,7 @@ export class Response extends Body {
     const location = new URL(url).href;
     if (!REDIRECTS.includes(+status)) throw new RangeError(`Invalid status code ${status}`);
     const response = new Response(null, { status, headers: { location } });
-    immutable(response.#headers);
+    guarded(response.#headers);
     return response;
   }
 

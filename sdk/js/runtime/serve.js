@@ -1,12 +1,12 @@
 // The HTTP side of an invocation: passes the request to `fetch`, sends the response, and notices a disconnect.
 import { host, system } from "orama:native";
-import { asBytes, consume, eachChunk, isUnfinished, setContent, takeContent, takeText } from "./body.js";
+import { asBytes, consume, isUnfinished, setContent, takeContent, takeText } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWrangler } from "./declared.js";
 import { abort } from "./events.js";
 import { acceptsGzip, compressedOf } from "./gzip-body.js";
 import { inspect } from "./inspect.js";
-import { endIfIdle, interrupt, isIdle, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
+import { endIfIdle, interrupt, isIdle, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
 import { Operation, close, onEnd } from "./operations.js";
 import { withReason } from "./platform.js";
 import { incomingRequest } from "./request.js";
@@ -45,7 +45,7 @@ export const isDisconnect = (error) => disconnect !== undefined && error === dis
 
 /** Starts listening for a client disconnect. Called lazily, so invocations that never wait skip the cost. */
 export function watchClient() {
-  if (isWatching || !isWorkers()) return;
+  if (isWatching) return;
   watcher = host.http_disconnect_start();
   isWatching = true;
   if (watcher) onEnd(watcher, disconnected, false);
@@ -62,7 +62,7 @@ function disconnected() {
   });
 }
 
-/** Delivers the result and ends the invocation. With `compatibility: workers`, background work finishes afterwards. */
+/** Delivers the result and ends the invocation. Background work finishes afterwards. */
 export function finish(value, deliver) {
   const result = runUntil(value);
   if (!outlivesResponse()) return deliver(settle(result));
@@ -91,14 +91,6 @@ function send(chunk) {
   if (!host.stream_http_response(chunk)) throw notSent();
 }
 
-/** Streams a response: sends the status and headers immediately, then each chunk as it is written. */
-function stream(response) {
-  if (isWorkers()) return streamWithoutBlocking(response);
-  respond(response, "", "");
-  send("");
-  return eachChunk(takeContent(response), send);
-}
-
 /**
  * Cloudflare ignores the `Content-Length` of a stream, so Workers that transform a fetched body leave a stale value.
  * @param {Response} response
@@ -121,8 +113,8 @@ function keepCompressed(response) {
   if (!/accept-encoding/i.test(lists.vary)) lists.vary = [...(lists.vary ?? []), "Accept-Encoding"];
 }
 
-/** Waits for a slow client in the event loop, so that timers and operations continue. */
-async function streamWithoutBlocking(response) {
+/** Sends each chunk as it is written. Waits for a slow client in the event loop, so that timers and operations continue. */
+async function stream(response) {
   keepCompressed(response);
   if (isWrangler) correctLength(response);
   reader = takeContent(response).getReader();

@@ -1,8 +1,8 @@
-// Sends SQL to the host. With `compatibility: workers`, requests wait in a queue and run one at a time, so they keep
-// their order. Consecutive single reads are batched into one host call.
+// Sends SQL to the host. Requests wait in a queue and run one at a time, so they keep their order. Consecutive single
+// reads are batched into one host call.
 import { host, system } from "orama:native";
 import { calls } from "./host-calls.js";
-import { finished, isWorkers, keepRunning } from "./loop.js";
+import { atTopLevel, finished, keepRunning } from "./loop.js";
 import { close, inObject, onEnd } from "./operations.js";
 import { throwLastError } from "./platform.js";
 
@@ -56,7 +56,8 @@ const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
  * @param {boolean} [isDue] Whether a Durable Object's turn has ended. The queue may block, which would split the turn.
  */
 export function sendSql(kind, ops, access, isDue) {
-  if (!isWorkers()) return parse(callBlocking(kind, ops));
+  // The top level's error must name the caller's line. Unit tests, which have no operations, never leave the top level.
+  if (atTopLevel) return parse(callBlocking(kind, ops));
   if (inObject && !isDue) return inObject.later(sendSql, kind, ops, access, true);
   if (queue.length >= QUEUED_MAX || queuedSize > QUEUED_SIZE_MAX)
     blockUntil(() => queue.length < QUEUED_MAX && queuedSize <= QUEUED_SIZE_MAX);
@@ -77,7 +78,7 @@ export function sendSql(kind, ops, access, isDue) {
  * @returns {Leading | undefined} Undefined if the read needs `sendSql`.
  */
 export function queueLeading(kind, ops) {
-  if (queue.length > 0 || inObject || !isWorkers()) return;
+  if (queue.length > 0 || inObject || atTopLevel) return;
   queuedSize = ops.length;
   const request = { kind, ops, access: READ, resolve: keepEnvelope, reject: keepError, envelope: undefined };
   queue.push(request);

@@ -5,7 +5,7 @@ import { bytesOf, concat, decode, encode, isBinary, tag } from "./bytes.js";
 import { CloseEvent, ErrorEvent, Event, EventTarget, MessageEvent, defineHandlers, fire } from "./events.js";
 import { BINARY, CLOSE, HEAD, TEXT } from "./frames.js";
 import { Headers, lowerToken } from "./headers.js";
-import { isWorkers } from "./loop.js";
+import { atTopLevel } from "./loop.js";
 import { Operation } from "./operations.js";
 import { URL } from "./url.js";
 
@@ -23,7 +23,7 @@ export class WebSocket extends EventTarget {
   /** The second argument may also be `{ protocols, headers }`, as in Node.js. */
   constructor(url, options) {
     super();
-    if (!isWorkers()) throw new Error("WebSocket needs `compatibility: workers` in function.yaml, and a handler");
+    if (atTopLevel) throw new Error("a WebSocket cannot be opened at the top level: do this in a handler");
     this.#url = URL.canParse(url) ? new URL(url).href.replace(/^http/, "ws") : "";
     if (!/^wss?:[^#]*$/.test(this.#url))
       throw new DOMException("The URL must begin with ws: or wss:, and have no fragment", "SyntaxError");

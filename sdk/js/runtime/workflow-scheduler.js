@@ -150,7 +150,6 @@ export class Scheduler {
   /** @param {number} now */
   #mayStay(now) {
     if (staysForShortWaits && now >= this.#stayUntil) {
-      // An older node rejects the request, without any other effect.
       const { state, poll_ms } = send({ op: "stay" });
       if (state === "waiting") this.#stayUntil = now + poll_ms;
     }

@@ -1,5 +1,5 @@
 // Runs one invocation of a workflow, and gives its handler the `step` object.
-import { host, system } from "orama:native";
+import { system } from "orama:native";
 import { operations } from "./database.js";
 import { runUntil, settleAll } from "./loop.js";
 import { duration, NonRetryableError } from "./platform.js";
@@ -10,8 +10,6 @@ import { json, logged, storedResult } from "./workflow-values.js";
 const { Promise } = globalThis;
 /** Precedes the report to the host. */
 const SEPARATOR = "\x1e";
-/** How long a run waits when it has reached a node that is too old for it. */
-const OLD_NODE_PAUSE_MS = 5000;
 
 /** Checks only that the options are an object; the host rejects unknown keys. @returns {Record<string, any>} */
 function checked(name, options = {}) {
@@ -70,10 +68,6 @@ function stepsOf(id, scheduler) {
  */
 export function runWorkflow(handler) {
   const loaded = send({ op: "load", ordered: true });
-  if (loaded.state === "aborted") {
-    host.log_error("this workflow needs Orama 0.2.16 or later; the run waits until a node with that release takes it");
-    loaded.until = (Date.now() + OLD_NODE_PAUSE_MS) * 1000;
-  }
   if (loaded.state !== "loaded") return SEPARATOR + json({ suspend: loaded.until });
   const scheduler = new Scheduler(loaded);
   async function run() {

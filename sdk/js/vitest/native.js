@@ -50,8 +50,7 @@ function callOnNode(name, args) {
   const numbers = args.filter((arg) => typeof arg === "number" || typeof arg === "bigint").map(exact);
   const result = request("POST", `${invocation.url}/v1/host-calls`, invocation.key, { function: name, bytes, numbers });
   if (result.warning) console.warn(result.warning);
-  // A node before 0.3.19 sends only the warning.
-  lastError = result.last_error ?? (result.warning ? { code: "INTERNAL", message: result.warning } : undefined);
+  lastError = result.last_error ?? undefined;
   return result;
 }
 

@@ -1,4 +1,4 @@
-// SQL with `compatibility: workers`. The input names the case.
+// Asynchronous SQL. The input names the case.
 import { db, invoke, publish, sql } from "orama";
 
 const numbers = (count) =>

@@ -109,7 +109,6 @@ const cases = {
     base = query(request);
     return talk("/socket");
   },
-  noSocket: () => failure((async () => new WebSocket(base))()),
 };
 
 export default {

@@ -1,4 +1,4 @@
-// Routes for the tests of `compatibility: workers`. The test holds each request to `env.GATE` for as long as it likes.
+// Routes for the tests of an invocation's lifetime. The test holds each request to `env.GATE` for as long as it likes.
 import { env, waitUntil } from "cloudflare:workers";
 import { fail, invoke } from "orama";
 

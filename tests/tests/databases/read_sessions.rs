@@ -19,8 +19,8 @@ const MEMBERS: Convergence = Convergence {
 };
 const WORKER: usize = 3;
 const ALL: [usize; 4] = [0, 1, 2, WORKER];
-/// Functions with sessions. The first has blocking I/O and new instances, the second asynchronous I/O and reuse.
-const MODES: [&str; 2] = ["orama", "workers"];
+/// Functions with sessions. The first gets new instances, and the second reuses them.
+const MODES: [&str; 2] = ["fresh", "reused"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_save_round_trips_and_never_go_back() {
@@ -51,11 +51,11 @@ async fn sessions_save_round_trips_and_never_go_back() {
         .deploy(with_session("socket").metadata("ws_persistent", json!(true)))
         .await;
     for mode in MODES {
-        let deploy = with_session(mode).metadata("compatibility", json!(mode));
+        let deploy = with_session(mode);
         tenant
             .deploy(
                 deploy
-                    .metadata("reuse", json!(mode == "workers"))
+                    .metadata("reuse", json!(mode == "reused"))
                     .env("UPSTREAM", &upstream.url),
             )
             .await;
@@ -123,7 +123,7 @@ async fn count_round_trips(cluster: &Cluster, tenant: &Tenant, group: u32) {
                 .await,
             ]
         };
-        for (function, confirmations) in [("plain", 5), ("orama", 1), ("workers", 1)] {
+        for (function, confirmations) in [("plain", 5), ("fresh", 1), ("reused", 1)] {
             let five_reads = async || drop(via.invoke(function, "rdrdr").await);
             let what = format!("{function} on node {node}");
             expect_increase(&what, [confirmations, forwarded], &round_trips, five_reads).await;

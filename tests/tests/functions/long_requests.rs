@@ -129,9 +129,7 @@ async fn the_operator_bounds_a_long_request_and_a_drain_ends_it() {
 async fn a_reused_worker_has_its_timeout_for_cpu_time_and_background_work() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let worker = long(Deploy::new("app", &guests::script(WORKER)))
-        .metadata("compatibility", json!("workers"))
-        .metadata("reuse", json!(true));
+    let worker = long(Deploy::new("app", &guests::script(WORKER))).metadata("reuse", json!(true));
     shop.deploy(worker).await;
     for expected in ["served 1", "served 2"] {
         let reply = shop.invoke("app", "stream").await.expect(200);

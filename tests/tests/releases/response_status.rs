@@ -26,7 +26,7 @@ export default {
 };"#;
 
 fn site(name: &str) -> Deploy {
-    Deploy::new(name, &guests::script(SITE)).metadata("compatibility", json!("workers"))
+    Deploy::new(name, &guests::script(SITE))
 }
 
 /// Sends a request, and waits for its record, which may be written after the response.

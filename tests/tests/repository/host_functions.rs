@@ -28,6 +28,8 @@ enum Sdk {
     Go,
     Rust,
     Js(JsBinding),
+    /// Only deployed modules of earlier releases import it.
+    Retired,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -46,6 +48,7 @@ fn parse_sdk(name: &str) -> Result<Sdk, String> {
         "js_extended" => Sdk::Js(JsBinding::Extended),
         "js_deferred" => Sdk::Js(JsBinding::Deferred),
         "js_blocking" => Sdk::Js(JsBinding::Blocking),
+        "retired" => Sdk::Retired,
         other => return Err(format!("`{other}` is not an SDK: see `import!`")),
     })
 }
@@ -207,7 +210,7 @@ impl HostFunction {
     fn js_binding(&self) -> Option<JsBinding> {
         self.sdks.iter().find_map(|sdk| match sdk {
             Sdk::Js(binding) => Some(*binding),
-            Sdk::Go | Sdk::Rust => None,
+            Sdk::Go | Sdk::Rust | Sdk::Retired => None,
         })
     }
 
@@ -325,7 +328,11 @@ fn reference(functions: &[HostFunction]) -> String {
     let page = read(REFERENCE);
     let (before, rest) = page.split_once(TABLE_HEADER).unwrap();
     let (_, after) = rest.split_once("\n\n").unwrap();
-    let rows: String = functions.iter().map(HostFunction::reference_row).collect();
+    let rows: String = functions
+        .iter()
+        .filter(|f| !f.sdks.contains(&Sdk::Retired))
+        .map(HostFunction::reference_row)
+        .collect();
     format!("{before}{TABLE_HEADER}{rows}\n{after}")
 }
 

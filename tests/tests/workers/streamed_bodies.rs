@@ -23,7 +23,6 @@ const MEDIUM: usize = 2 * MIB + 5;
 /// More than the function's memory.
 const LARGE: usize = 40 * MIB;
 const WORKER: &str = "/v1/invoke/shop/bodies";
-const SOURCE: &str = include_str!("../../guests/workers/streamed-bodies/index.js");
 
 fn content(length: usize) -> Vec<u8> {
     // Tests are not optimised, so a loop over each byte would take seconds.
@@ -230,16 +229,6 @@ async fn a_request_is_proxied(app: &App, destination: &mut Destination) {
     let received = destination.next().await;
     assert_eq!(received.content_length, None);
     assert!(received.is_complete && received.body == body);
-
-    // Without `compatibility: workers`.
-    let deploy = Deploy::new("blocking", &guests::script(SOURCE))
-        .timeout(120)
-        .metadata("stream_request", json!(true));
-    app.tenant.deploy(deploy).await;
-    let path = format!("/v1/invoke/shop/blocking/{proxy}");
-    let reply = app.tenant.call(Method::PUT, &path, body.clone()).await;
-    assert_eq!(reply.expect(200).text(), "end");
-    assert!(destination.next().await.body == body);
 }
 
 async fn only_large_bodies_of_a_script_are_streamed(app: &App, destination: &mut Destination) {

@@ -25,13 +25,12 @@ const UNCOUNTED_MESSAGE_BYTES: usize = KIB;
 /// How often a busy object checks its namespace's limits of CPU time and SQL time.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Tells a guest what this node can do, so that one module also runs on older nodes.
+/// The engines of deployed scripts from before 0.4 use the operations of `durable_transaction` above 3 only with this.
 const REVISION: u32 = 2;
 
 pub(crate) const FAMILY: &[Import] = &[
     // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
-    // From `"revision":2`, `durable_transaction` has the operations above 3. With `"constructFirst":true`, the guest runs
-    // its constructor before it takes an event.
+    // With `"constructFirst":true`, the guest runs its constructor before it takes an event.
     import!([own_state, stops: go rust js_extended] bytes durable_self() = describe),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
     // A script also gets frames of kind 2, with a `u32` for each event whose caller has given up.

@@ -284,6 +284,7 @@ pub(crate) mod tests {
     use orama_proto::traceparent::TraceParent;
 
     use super::*;
+    use crate::hostfn::message::from_envelope;
 
     pub(crate) fn event(kind: Trigger, input: &[u8]) -> Event {
         Event {
@@ -346,6 +347,28 @@ pub(crate) mod tests {
         assert_eq!(binary, wrapped(r#"null,"data_base64":"/wA=""#));
         let parsed: Value = serde_json::from_str(&binary).unwrap();
         assert_eq!(parsed["data_base64"], "/wA=");
+    }
+
+    #[test]
+    fn a_message_is_recovered_from_its_envelope() {
+        let deep = "[".repeat(500) + &"]".repeat(500);
+        let texts = [
+            "",
+            "plain \"é\"\n",
+            "null",
+            " 1 ",
+            r#""a""#,
+            r#""\ud83d""#,
+            r#"{"b": 1.10, "data":"}","namespace":12345678901234567890123e999}"#,
+            &deep,
+        ];
+        for message in texts.map(str::as_bytes).into_iter().chain([&b"\xff\0"[..]]) {
+            let envelope = function_input(Trigger::Pubsub, message);
+            assert_eq!(from_envelope(envelope.as_bytes()).unwrap(), message);
+        }
+        let tick = function_input(Trigger::Cron, b"* * * * *");
+        assert_eq!(from_envelope(tick.as_bytes()).unwrap(), b"");
+        assert!(from_envelope(br#"{"data":"#).is_err());
     }
 
     #[test]

@@ -26,10 +26,10 @@ const ERROR: u8 = 2;
 
 pub(crate) const FAMILY: &[Import<Router>] = &[
     // Invokes another function and returns its output.
-    import!([waits, last_error: go rust js_blocking] bytes function_invoke(name: Slice, input: Slice) = invoke(router)),
+    import!([waits, last_error: go rust] bytes function_invoke(name: Slice, input: Slice) = invoke(router)),
     // [Why the latest `function_invoke` or `function_invoke_async` failed](#invocation-errors). Empty if it succeeded.
     // `last_error` says the same.
-    import!([no_effect, never] bytes function_invoke_last_error() = last_error),
+    import!([no_effect, never: retired] bytes function_invoke_last_error() = last_error),
     // Invokes another function as an operation. Its only frame is the output (kind 1) or an [error](#invocation-errors)
     // (kind 2).
     import!([ticket, in_result: js_deferred] async function_invoke_start(name: Slice, input: Slice) -> u32 = start(router)),

@@ -1,7 +1,7 @@
-//! Host functions that a newer engine imports and this node lacks.
+//! Host functions that an engine imports and this node lacks.
 //!
-//! An engine imports every host function, whether its script uses it or not. So that a new one keeps no script off this
-//! node, it is linked to a stub, which makes the engine throw.
+//! An engine imports every host function, whether its script uses it or not. So that a stored engine outlives a host
+//! function, that import is linked to a stub, which makes the engine throw.
 
 use std::borrow::Cow;
 
@@ -10,12 +10,13 @@ use wasmtime::{Caller, ExternType, Linker, Module, Val};
 use super::super::guest::Guest;
 use super::super::import::{HostResult, Imports};
 
-/// The export by which the engine learns that its running call is not supported.
-const NOTIFY: &str = "orama_import_missing";
+/// The names of the export by which the engine learns that its running call is not supported. Engines before 0.4 have
+/// the second. 0.3.23 knows only that one, so it rejects a later engine, which it might run in the wrong mode.
+const NOTIFY: [&str; 2] = ["orama_import_unknown", "orama_import_missing"];
 
 /// Whether an engine can handle a missing import. Other engines would take the stub's 0 for a result.
 pub(crate) fn are_handled_by<'a>(mut exports: impl Iterator<Item = &'a str>) -> bool {
-    exports.any(|name| name == NOTIFY)
+    exports.any(|name| NOTIFY.contains(&name))
 }
 
 /// `linker`, with a stub for each host function of a script's state that it lacks.
@@ -50,7 +51,11 @@ async fn notify(mut caller: Caller<'_, Guest>) -> HostResult<()> {
     let engine = caller.data().stacks.engine;
     let engine =
         engine.ok_or_else(|| wasmtime::Error::msg("a host function needs a newer node"))?;
-    let notify = engine.get_typed_func::<(), ()>(&mut caller, NOTIFY)?;
+    let notify = NOTIFY
+        .iter()
+        .find_map(|name| engine.get_func(&mut caller, name))
+        .ok_or_else(|| wasmtime::Error::msg("a host function needs a newer node"))?
+        .typed::<(), ()>(&caller)?;
     // Hide the engine, so that its export cannot recurse through a stub and take all stacks of the pool.
     caller.data_mut().stacks.engine = None;
     let notified = notify.call_async(&mut caller, ()).await;

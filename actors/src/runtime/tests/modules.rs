@@ -356,3 +356,25 @@ async fn rejected_module_leaves_no_files() {
     );
     assert!(files(&node, "cwasm").is_empty());
 }
+
+#[tokio::test]
+async fn a_script_needs_the_release_of_its_engines_newest_import() {
+    use orama_proto::topology::Release;
+
+    let node = Node::new();
+    for (import, export, release) in [
+        ("get_env", "orama_import_missing", Release::OLDEST),
+        ("removed", "orama_import_missing", Release::OLDEST),
+        ("removed", "orama_import_unknown", Release::OLDEST),
+        ("message_bytes", "orama_import_unknown", Release::V0_4),
+    ] {
+        let engine = format!(
+            r#"(import "orama" "{import}" (func (param i32 i32) (result i64)))
+            (func (export "{export}"))
+            (func (export "orama_alloc")"#
+        );
+        let script = script("").replace(r#"(func (export "orama_alloc")"#, &engine);
+        let module = node.prepare(&script).await;
+        assert_eq!(node.runtime.release_needed(&module), release, "{import}");
+    }
+}

@@ -114,7 +114,7 @@ const GO_ACCOUNTS_YAML: File = (
 const SCRIPT_ACCOUNTS_YAML: File = (
     YAML.0,
     concat!(
-        include_str!("scaffold/js/compatibility.yaml"),
+        include_str!("scaffold/js/reuse.yaml"),
         include_str!("scaffold/accounts/function.yaml")
     ),
 );
@@ -209,7 +209,7 @@ const SCRIPT_YAML: File = (
     YAML.0,
     concat!(
         include_str!("scaffold/function.yaml"),
-        include_str!("scaffold/js/compatibility.yaml"),
+        include_str!("scaffold/js/reuse.yaml"),
         "# To import npm packages, run `npm install --save-dev esbuild unenv@2.0.0-rc.24` once.\n",
     ),
 );
@@ -425,9 +425,8 @@ mod tests {
             assert_eq!(manifest.name.as_str(), "my-function");
             let mut spec = FunctionSpec::default();
             if handler.ends_with(".js") || handler.ends_with(".ts") {
-                let workers =
-                    Manifest::parse("name: f\ncompatibility: workers\nreuse: true").unwrap();
-                spec.options = workers.spec.options;
+                let reusing = Manifest::parse("name: f\nreuse: true").unwrap();
+                spec.options = reusing.spec.options;
             }
             assert_eq!(manifest.spec, spec);
             assert!(read(handler).contains("logs my-function"));

@@ -54,7 +54,7 @@ func send(test int64, call native.Call) (native.Result, error) {
 	if host.requests.Encode(map[string]any{"test": test, "call": call}) != nil || host.responses.Decode(&response) != nil {
 		_ = host.command.Process.Kill()
 		_ = host.command.Wait()
-		return response.Result, fmt.Errorf("the orama CLI has exited; it must be 0.3.7 or newer: %s", host.command.Stderr)
+		return response.Result, fmt.Errorf("the orama CLI has exited: %s", host.command.Stderr)
 	}
 	if response.Error != "" {
 		return response.Result, fmt.Errorf("%s: %s", call.Function, response.Error)

@@ -1,6 +1,5 @@
 // `crypto.subtle`. It checks parameters and converts keys; the node computes.
 import { bytesOf, decode, encode, tag } from "../bytes.js";
-import { isWorkers } from "../loop.js";
 import { webCall } from "../web-call.js";
 import { HASHES, checkUse, checkedUsages, count, hashBits, hashOf, isAes, isKdf, jwaName } from "./algorithms.js";
 import { keyAlgorithm, kindOf, known, makeKey, required, secretLength } from "./algorithms.js";
@@ -113,7 +112,6 @@ function parseJwk(bytes) {
 export class SubtleCrypto {
   async digest(algorithm, data) {
     const name = known(algorithm, [...HASHES, "MD5"]);
-    if (name === "MD5" && !isWorkers()) throw unsupported("MD5");
     return digest(name, bytesOf(data)).buffer;
   }
 

@@ -62,6 +62,7 @@ host_functions! {
     fn log_handler_failure(message: *const u8, message_len: usize);
     fn log_info(message: *const u8, message_len: usize);
     fn log_warn(message: *const u8, message_len: usize);
+    fn message_bytes(envelope: *const u8, envelope_len: usize) -> u64;
     fn next_invocation(exit_code: u32) -> u32;
     fn object_start(request: *const u8, request_len: usize, data: *const u8, data_len: usize) -> u32;
     fn pubsub_publish(topic: *const u8, topic_len: usize, data: *const u8, data_len: usize) -> u32;

@@ -1,7 +1,8 @@
 use std::cell::RefCell;
 
 use crate::host::{
-    call, check_success, failure, failure_with_message, take_json, take_optional_result,
+    call, check_success, failure, failure_with_message, take_if_found, take_json,
+    take_optional_result,
 };
 use crate::{base64, object, Error, Json, Result};
 
@@ -123,22 +124,19 @@ fn message_bytes(event_id: &str, base64: Option<&str>, text: Option<&str>) -> Op
     match (base64, text) {
         (Some(encoded), _) => base64::decode(encoded),
         (None, Some(text)) => Some(text.into()),
-        (None, None) => ENVELOPE.with_borrow(|envelope| data_bytes(envelope.as_ref()?, event_id)),
+        (None, None) => ENVELOPE.with_borrow(|envelope| {
+            let envelope = envelope.as_ref().filter(|it| has_id(it, event_id))?;
+            let bytes = take_if_found("event", call!(message_bytes(envelope))).ok()?;
+            Some(bytes.unwrap_or_default())
+        }),
     }
 }
 
-/// Cuts the message out of `{"topic":…,"data":…,"namespace":…}`, if that is the envelope of this event. The separators
-/// have quotes, so they cannot be part of the strings around `data`.
-fn data_bytes(envelope: &str, event_id: &str) -> Option<Vec<u8>> {
-    let (_, rest) = envelope.split_once(r#","data":"#)?;
-    let (data, rest) = rest.rsplit_once(r#","namespace":"#)?;
-    if !rest.contains(&format!(r#""event_id":{}"#, Json::from(event_id))) {
-        return None;
-    }
-    if data.starts_with('"') {
-        return Json::parse(data.as_bytes()).ok()?.as_str().map(Vec::from);
-    }
-    Some(data.into())
+/// The message may contain another envelope, but the outer `event_id` comes last.
+fn has_id(envelope: &str, event_id: &str) -> bool {
+    envelope
+        .rsplit_once(r#","event_id":"#)
+        .is_some_and(|(_, rest)| rest.starts_with(&Json::from(event_id).to_string()))
 }
 
 /// Sends a message to the topic's subscribers and invokes the functions with a trigger on the topic.

@@ -111,17 +111,9 @@ pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
     // The debug format of lists of numbers and of base64 strings is valid JSON.
     let body = format!(r#"{{"function":"{function}","bytes":{texts:?},"numbers":{numbers:?}}}"#);
     let response = testing::intercept(function, &body).unwrap_or_else(|| forward(function, &body));
-    LAST_ERROR.set(error_of(&response));
+    let error = &response["last_error"];
+    LAST_ERROR.set((*error != Json::Null).then(|| error.to_string()));
     A::from_response(&response)
-}
-
-fn error_of(response: &Json) -> Option<String> {
-    match (&response["last_error"], response["warning"].as_str()) {
-        (error @ Json::Object(_), _) => Some(error.to_string()),
-        // Nodes before 0.3.19 send only a warning.
-        (_, Some(warning)) => Some(object! { "code": "INTERNAL", "message": warning }.to_string()),
-        _ => None,
-    }
 }
 
 fn forward(function: &str, body: &str) -> Json {

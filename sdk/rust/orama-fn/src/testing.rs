@@ -162,7 +162,7 @@ fn call(test: i64, function: &str, arguments: &[&str]) -> Json {
 
 fn send(test: i64, function: &str, call: &str) -> Json {
     let response = exchange(test, call).unwrap_or_else(|error| {
-        panic!("tests need orama 0.3.7 or newer on PATH, or its path in ORAMA_BIN: {error}")
+        panic!("tests need the orama CLI on PATH, or its path in ORAMA_BIN: {error}")
     });
     if let Some(error) = response["error"].as_str() {
         panic!("{function}: {error}");

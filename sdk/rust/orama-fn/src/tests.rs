@@ -58,13 +58,6 @@ impl Samples {
         self.join(&parts, 3)
     }
 
-    pub(crate) fn message(&mut self) -> Vec<u8> {
-        match self.below(4) {
-            0 => self.bits().to_le_bytes()[..self.below(9)].to_vec(),
-            _ => self.json_like().into_bytes(),
-        }
-    }
-
     fn json(&mut self, depth: usize) -> Json {
         match self.below(if depth == 0 { 5 } else { 7 }) {
             0 => Json::Null,
@@ -76,21 +69,6 @@ impl Samples {
             _ => Json::Object(vec![(self.text(), self.json(depth - 1))]),
         }
     }
-}
-
-/// The input that a node makes of a message.
-pub(crate) fn envelope(topic: &str, message: &[u8]) -> Vec<u8> {
-    let data = match std::str::from_utf8(message) {
-        Err(_) => format!(r#"null,"data_base64":"{}""#, base64::encode(message)),
-        Ok(text) if Json::parse(message).is_err() => Json::from(text).to_string(),
-        Ok(text) if text.starts_with('"') || text.trim() != text => {
-            format!(r#"{text},"data_text":{}"#, Json::from(text))
-        }
-        Ok(text) => text.to_owned(),
-    };
-    let topic = Json::from(topic);
-    format!(r#"{{"topic":{topic},"data":{data},"namespace":"n","event_id":"e","sender":{topic}}}"#)
-        .into_bytes()
 }
 
 #[test]
@@ -156,14 +134,11 @@ fn a_ttl_never_shrinks_or_vanishes() {
 }
 
 #[test]
-fn events_have_the_bytes_of_their_message() {
-    let mut samples = Samples(7);
-    for _ in 0..5000 {
-        let message = samples.message();
-        let input = envelope(&samples.text(), &message);
-        crate::messages::keep_envelope(&input);
-        assert_eq!(Event::from(Json::parse(&input).unwrap()).bytes, message);
-    }
-    let built = object! { "event_id": "other", "data": object! { "id": 7 } };
-    assert_eq!(Event::from(built).bytes, br#"{"id":7}"#);
+fn an_event_that_is_not_the_input_has_the_bytes_of_its_own_fields() {
+    let input = br#"{"topic":"t","data":{"data":1,"event_id":"inner"},"event_id":"outer"}"#;
+    crate::messages::keep_envelope(input);
+    let inner = Json::parse(input).unwrap()["data"].clone();
+    assert_eq!(Event::from(inner).bytes, b"1");
+    let text = object! { "data": "a", "data_text": "\"a\"" };
+    assert_eq!(Event::from(text).bytes, b"\"a\"");
 }

@@ -104,14 +104,9 @@ impl Step {
     ) -> Result<Json> {
         let (retries, backoff) = self.retry.unzip();
         let backoff = backoff.map(milliseconds);
-        // Omit `timeout` when unset, because nodes before 0.2.16 reject the field even if it is null.
-        let begin = match self.timeout.map(milliseconds) {
-            Some(timeout) => object! {
-                "op": "begin", "name": name, "retries": retries, "backoff": &backoff, "timeout": timeout
-            },
-            None => {
-                object! { "op": "begin", "name": name, "retries": retries, "backoff": &backoff }
-            }
+        let timeout = self.timeout.map(milliseconds);
+        let begin = object! {
+            "op": "begin", "name": name, "retries": retries, "backoff": &backoff, "timeout": timeout
         };
         let mut response = send(begin, "")?;
         if let Some(number) = response["attempt"].as_i64() {

@@ -1,4 +1,4 @@
-//! JavaScript workflows behave the same with and without `compatibility: workers` and `reuse`.
+//! JavaScript workflows behave the same with and without `reuse`.
 
 use orama_tests::Node;
 use serde_json::json;
@@ -6,19 +6,11 @@ use serde_json::json;
 use super::{Shop, function};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn steps_work_in_each_mode_of_the_event_loop() {
+async fn steps_work_with_and_without_reuse() {
     let node = Node::start().await;
     let shop = Shop::on(&node).await;
-    for (name, is_workers, reuse) in [
-        ("plain", false, false),
-        ("reused", false, true),
-        ("workers", true, false),
-        ("both", true, true),
-    ] {
-        let mut deploy = function(name, "durable-loop.js").metadata("reuse", json!(reuse));
-        if is_workers {
-            deploy = deploy.metadata("compatibility", json!("workers"));
-        }
+    for (name, reuse) in [("plain", false), ("reused", true)] {
+        let deploy = function(name, "durable-loop.js").metadata("reuse", json!(reuse));
         shop.0.deploy(deploy).await;
         let start = async |id: &str, input: &str| {
             let path = format!("/v1/functions/{name}/runs?id={id}");

@@ -14,10 +14,6 @@ const SEARCH: &str = r#"export default { async fetch(_request, env) {
   return Response.json(rows);
 } };"#;
 
-fn like_workers(name: &str, module: &[u8]) -> Deploy {
-    Deploy::new(name, module).metadata("compatibility", json!("workers"))
-}
-
 async fn sql_calls(node: &Node, kind: &str) -> f64 {
     let prefix = format!("orama_sql_calls_total{{kind=\"{kind}\"");
     let metrics = node.metrics_text().await;
@@ -28,10 +24,8 @@ async fn sql_calls(node: &Node, kind: &str) -> f64 {
 
 pub async fn the_binding_behaves_like_d1(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/d1.js"));
-    for deploy in [Deploy::new("d1", &module), like_workers("d1", &module)] {
-        tenant.deploy(deploy).await;
-        assert_eq!(tenant.invoke("d1", "").await.json(), json!([]));
-    }
+    tenant.deploy(Deploy::new("d1", &module)).await;
+    assert_eq!(tenant.invoke("d1", "").await.json(), json!([]));
     let search = Deploy::new("search", &guests::script(SEARCH));
     tenant.deploy(search).await;
     assert_eq!(tenant.invoke("search", "").await.json(), json!([[1, 5]]));
@@ -49,7 +43,7 @@ pub async fn the_binding_behaves_like_d1(tenant: &Tenant) {
 
 pub async fn statements_keep_their_order_and_block_nothing(node: &Node, tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/async-sql.js"));
-    tenant.deploy(like_workers("sql", &module)).await;
+    tenant.deploy(Deploy::new("sql", &module)).await;
     let upstream = Upstream::start(|_| (200, "fetched".to_owned())).await;
     let run = async |name: &str| {
         let input = json!({"name": name, "url": upstream.url});
@@ -103,7 +97,7 @@ async fn parallel_invokes_stay_within_the_limits_of_the_namespace() {
     let node = builder.start().await;
     let tenant = node.tenant("shop").await;
     let module = guests::script(include_str!("../../../guests/scripts/fan-out.js"));
-    tenant.deploy(like_workers("fan", &module)).await;
+    tenant.deploy(Deploy::new("fan", &module)).await;
     let fan_out = async |key: &str, widths: &[u32], meet: u32| -> Value {
         let input = json!({"key": key, "widths": widths, "meet": meet});
         tenant.invoke("fan", input.to_string()).await.json()
@@ -125,7 +119,7 @@ async fn parallel_invokes_stay_within_the_limits_of_the_namespace() {
     let source = "import { invoke } from 'orama';
         export default () => invoke('missing').catch((error) => [error.name, error.code]);";
     tenant
-        .deploy(like_workers("lost", &guests::script(source)))
+        .deploy(Deploy::new("lost", &guests::script(source)))
         .await;
     let lost = tenant.invoke("lost", "").await.json();
     assert_eq!(lost, json!(["OramaError", "NOT_FOUND"]));

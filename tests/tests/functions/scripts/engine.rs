@@ -3,7 +3,7 @@
 use std::fs;
 
 use orama_proto::ErrorCode;
-use orama_tests::{Deploy, Node, Orama, Socket, Tenant, await_record, guests, size};
+use orama_tests::{Deploy, Node, Orama, Socket, Tenant, Upstream, await_record, guests, size};
 use serde_json::json;
 
 pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
@@ -157,6 +157,14 @@ pub async fn top_level_reads_secrets_without_storing_them_in_snapshots(node: &No
     let mut socket = Socket::open(shop, "needs").await;
     socket.exchange("first").await;
     assert_eq!(socket.exchange("second").await, format!("{secret} 2"));
+
+    // The first run of this top level fails, and the second leaves its handler an operation.
+    let upstream = Upstream::start(|_| (200, "fetched".to_owned())).await;
+    let source = "const early = fetch(process.env.URL).then((response) => response.text());
+        export default () => early";
+    let early = Deploy::new("early", &guests::script(source)).env("URL", &upstream.url);
+    shop.deploy(early).await;
+    assert_eq!(shop.invoke("early", "").await.json(), "fetched");
 
     let mut files = 0;
     for dir in fs::read_dir(node.data_dir().join("compiled")).unwrap() {

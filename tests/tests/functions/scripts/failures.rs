@@ -3,8 +3,8 @@
 use std::time::SystemTime;
 
 use orama_proto::ErrorCode;
-use orama_tests::{Deploy, Tenant, await_record, guests};
-use serde_json::json;
+use orama_tests::{Deploy, Tenant, await_record, eventually, guests};
+use serde_json::{Value, json};
 
 pub async fn top_level_errors_and_io_fail_the_deploy(tenant: &Tenant) {
     for (statement, words) in [
@@ -21,11 +21,22 @@ pub async fn top_level_errors_and_io_fail_the_deploy(tenant: &Tenant) {
             "cannot be asked at the top level",
         ),
         ("secret('KEY')", "cannot be asked at the top level"),
+        (
+            "await db.query('SELECT 1')",
+            "cannot be asked at the top level",
+        ),
+        ("await invoke('other')", "cannot be asked at the top level"),
+        (
+            "new WebSocket('ws://127.0.0.1/')",
+            "cannot be opened at the top level",
+        ),
+        ("Promise.reject(new RangeError('lost'))", "RangeError: lost"),
         ("null.x", "TypeError"),
         ("process.env.DEBUG; null.x", "TypeError"),
     ] {
-        let source =
-            format!("import {{ secret }} from 'orama';\n{statement};\nexport default () => 1");
+        let source = format!(
+            "import {{ db, invoke, secret }} from 'orama';\n{statement};\nexport default () => 1"
+        );
         let rejected = tenant
             .try_deploy(Deploy::new("top", &guests::script(&source)))
             .await;
@@ -54,11 +65,6 @@ pub async fn handler_failures_have_clear_errors(tenant: &Tenant) {
         ("thrown", &["TypeError", "thrown (function.ts:9:"][..]),
         ("pending", &["nothing is left to settle"]),
         (
-            "unhandled",
-            &["RangeError: nobody listens", "function.ts:16:"],
-        ),
-        ("timer", &["SyntaxError", "function.ts:18:"]),
-        (
             "recursion",
             &[
                 "RangeError: Maximum call stack size exceeded",
@@ -81,6 +87,9 @@ pub async fn handler_failures_have_clear_errors(tenant: &Tenant) {
         .expect_error(ErrorCode::NotFound, &["no such item"]);
     for (ending, words) in [
         ("thrown", "function.ts:9:"),
+        ("unhandled", "RangeError: nobody listens"),
+        ("unhandled", "function.ts:16:"),
+        ("timer", "function.ts:18:"),
         ("forgotten", "before 1 of its timers"),
         (
             "logs",
@@ -105,10 +114,15 @@ pub async fn handler_failures_have_clear_errors(tenant: &Tenant) {
     let levels: Vec<_> = record.wasm_logs.iter().map(|line| line.level).collect();
     assert_eq!(json!(levels), json!(["info", "info", "warn", "error"]));
     invoke_with_ending("awaited").await.expect(200);
-    assert_eq!(
-        invoke_with_ending("cached").await.json(),
-        json!([null, "done", "done"])
-    );
+    // Background work continues after the response.
+    let cached = eventually(async || {
+        let cached = invoke_with_ending("cached").await.json();
+        match &cached[2] {
+            Value::Null => Err(cached.to_string()),
+            _ => Ok(cached),
+        }
+    });
+    assert_eq!(cached.await, json!([null, "done", "done"]));
 
     let began = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let first = invoke_with_ending("fresh").await.json();

@@ -15,8 +15,7 @@ fn cases(name: &str, server: &StreamingServer) -> Deploy {
 
 async fn deploy(tenant: &Tenant) -> StreamingServer {
     let server = StreamingServer::start().await;
-    let workers = cases("workers", &server).metadata("compatibility", json!("workers"));
-    tenant.deploy(workers.metadata("stream", json!(true))).await;
+    tenant.deploy(cases("workers", &server)).await;
     server
 }
 
@@ -48,14 +47,6 @@ pub async fn fetch_requests_run_concurrently_and_stream(node: &Node, tenant: &Te
         "data": ["a é", "hi"],
     });
     assert_eq!(run(tenant, "heads").await.json(), heads);
-
-    tenant.deploy(cases("serial", &server)).await;
-    let serial = tenant.get("/v1/invoke/shop/serial/heads").await.json();
-    for key in ["echo", "manual", "error", "data"] {
-        assert_eq!(serial[key], heads[key]);
-    }
-    let socket = tenant.get("/v1/invoke/shop/serial/noSocket").await;
-    assert_has(&socket, "needs `compatibility: workers`");
 
     websockets_connect(tenant).await;
     limits_hold(node, tenant, &server).await;

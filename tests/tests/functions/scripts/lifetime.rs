@@ -1,4 +1,4 @@
-//! The lifetime of an invocation with `compatibility: workers`, and the handlers of triggers.
+//! The lifetime of an invocation, and the handlers of triggers.
 
 use std::time::{Duration, Instant};
 
@@ -48,7 +48,6 @@ impl App {
                 "GATE",
                 &format!("http://{}", self.gate.local_addr().unwrap()),
             )
-            .metadata("compatibility", json!("workers"))
             .field("retry_count", 2)
             .timeout(timeout)
     }
@@ -361,7 +360,6 @@ pub async fn triggers_reach_their_handlers_or_are_reported(tenant: &Tenant) {
         .await;
     let dir = orama.home().join("job");
     let settings = std::fs::read_to_string(dir.join("function.yaml")).unwrap();
-    assert!(settings.contains("\ncompatibility: workers"), "{settings}");
     let settings = settings.replace("count: 0", "count: 5") + "triggers:\n  - topic: orders\n";
     std::fs::write(dir.join("function.yaml"), settings).unwrap();
     let output = orama.run_in(&dir, &["function", "deploy"]).await;

@@ -70,11 +70,7 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     write(dir.join("package.json"), manifest);
     write(dir.join("wrangler.jsonc"), "{}");
     write_entry("\nimport 'legacy'");
-    let words = [
-        "not installed: legacy, wrangler",
-        "run `npm install` in",
-        "lacks `compatibility: workers`",
-    ];
+    let words = ["not installed: legacy, wrangler", "run `npm install` in"];
     assert_build_fails(&orama, &words).await;
     let without_node = Orama::new().env("PATH", "/nowhere");
     assert_build_fails(&without_node, &["src/index.ts:2:", "needs Node.js"]).await;
@@ -128,11 +124,7 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     write(dir.join("src/node-modules.mjs"), program);
     let settings = "name: f\ncompatibility: workers";
     write(dir.join("function.yaml"), settings);
-    let cli_output = orama.run_in(&dir, &["function", "deploy"]).await;
-    assert!(
-        cli_output.code == 0 && !cli_output.stderr.contains("lacks"),
-        "{cli_output:?}"
-    );
+    orama.ok_in(&dir, &["function", "deploy"]).await;
     assert_eq!(
         fs::read_dir(&dir).unwrap().count(),
         5,

@@ -129,12 +129,13 @@ pub async fn script_responses_can_stream(tenant: &Tenant) {
         }
         export default {
           async fetch(request) {
-            if (request.body) return Response.json(await cache.add('was read'));
+            if (request.method === 'POST') return Response.json(await cache.add('was read'));
             return new Response(ReadableStream.from(lines()).pipeThrough(new TextEncoderStream()));
           },
         };";
-    let deploy = Deploy::new("lines", &guests::script(source));
-    tenant.deploy(deploy.metadata("stream", json!(true))).await;
+    tenant
+        .deploy(Deploy::new("lines", &guests::script(source)))
+        .await;
     let request = tenant.request(Method::GET, "/v1/invoke/shop/lines/");
     let mut response = request.send().await.unwrap();
     assert_eq!(response.chunk().await.unwrap().unwrap(), "first");

@@ -24,6 +24,13 @@ pub async fn new_projects_deploy_without_external_tools(tenant: &Tenant) {
         .map(|f| f.engine)
         .collect();
     assert_eq!(engines, vec![Some(env!("CARGO_PKG_VERSION").to_owned()); 2]);
+
+    // The node has added `compatibility`, which is no change of the project.
+    orama.ok_in(&orama.home().join("js"), &["deploy"]).await;
+    for function in tenant.functions().await {
+        assert_eq!(function.version, 1);
+        assert_eq!(json!(function)["compatibility"], "workers");
+    }
 }
 
 /// A project `f` with these files.

@@ -34,7 +34,7 @@ fn reusing(name: &str, module: &[u8]) -> Deploy {
 }
 
 fn app(name: &str) -> Deploy {
-    reusing(name, &guests::script(SOURCE)).metadata("compatibility", json!("workers"))
+    reusing(name, &guests::script(SOURCE))
 }
 
 async fn get(tenant: &Tenant, route: &str) -> Reply {
@@ -137,15 +137,9 @@ async fn reused_instances_never_mix_up_their_callers() {
     let tenant = node.tenant("shop").await;
     tenant.deploy(app("workers")).await;
     identities_never_carry_over(&node, &tenant, "workers", 400).await;
-    tenant
-        .deploy(reusing("serial", &guests::script(SOURCE)))
-        .await;
-    identities_never_carry_over(&node, &tenant, "serial", 400).await;
     let source = SOURCE.replace("export default", "const replaced =") + ENTRYPOINT;
     let class = reusing("class", &guests::script(&source));
-    tenant
-        .deploy(class.metadata("compatibility", json!("workers")))
-        .await;
+    tenant.deploy(class).await;
     identities_never_carry_over(&node, &tenant, "class", 400).await;
 
     tenant

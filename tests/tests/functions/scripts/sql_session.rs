@@ -28,7 +28,7 @@ const STATEMENTS: [&str; 12] = [
 
 async fn deploy(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/sql-calls.js"));
-    let deploy = Deploy::new("calls", &module).metadata("compatibility", json!("workers"));
+    let deploy = Deploy::new("calls", &module);
     tenant.deploy(deploy.metadata("reuse", json!(true))).await;
 }
 

@@ -47,10 +47,9 @@ pub async fn records_split_the_time_by_kind_of_wait(tenant: &Tenant) {
         }
     });
     let module = guests::script(SOURCE);
-    let blocking = || Deploy::new("timed", &module);
-    let concurrent = || blocking().metadata("compatibility", json!("workers"));
-    let reused = concurrent().metadata("reuse", json!(true));
-    for (deploy, invocations) in [(blocking(), 1), (reused, 2)] {
+    let timed = || Deploy::new("timed", &module);
+    let reused = timed().metadata("reuse", json!(true));
+    for (deploy, invocations) in [(timed(), 1), (reused, 2)] {
         tenant.deploy(deploy).await;
         for _ in 0..invocations {
             let timing = timing_of(tenant, &url, InvocationStatus::Success).await;
@@ -65,7 +64,7 @@ pub async fn records_split_the_time_by_kind_of_wait(tenant: &Tenant) {
         }
     }
 
-    tenant.deploy(concurrent().timeout(1)).await;
+    tenant.deploy(timed().timeout(1)).await;
     let timing = timing_of(tenant, &format!("{url}/never"), InvocationStatus::Timeout).await;
     assert_eq!((timing.sql_calls, timing.fetch_calls), (0, 1), "{timing:?}");
     assert!(timing.fetch_us >= 100_000, "{timing:?}");

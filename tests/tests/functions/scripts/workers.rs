@@ -29,9 +29,7 @@ export default { async fetch(request, env, ctx) {
 
 pub async fn requests_and_responses_behave_as_on_cloudflare(tenant: &Tenant) {
     let deploy = Deploy::new("worker", &guests::script(WORKER)).metadata("reuse", json!(true));
-    tenant
-        .deploy(deploy.metadata("compatibility", json!("workers")))
-        .await;
+    tenant.deploy(deploy).await;
     let get = async |query: &str| tenant.get(&format!("/v1/invoke/shop/worker?{query}")).await;
     for _ in 0..2 {
         assert_eq!(

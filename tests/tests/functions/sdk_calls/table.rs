@@ -121,13 +121,13 @@ pub(super) fn rows() -> Vec<Row> {
 const WITHOUT_ROW: [(&str, &str); 7] = [
     (
         "no SDK binds them",
-        "anon_fetch anyone_fetch cache_incr cache_set db_execute db_query function_invoke_last_error push_send",
+        "anon_fetch anyone_fetch cache_incr cache_set db_execute db_query push_send",
     ),
     (
         "they only read the invocation, or write its log",
-        "find_env get_caller_claim get_caller_jwt_subject get_caller_wallet get_compatibility get_env get_http_request
+        "find_env get_caller_claim get_caller_jwt_subject get_caller_wallet get_env get_http_request
          get_request_id get_time_left get_trigger get_ws_client_id last_error log_error log_handler_failure log_info
-         log_stdout log_warn",
+         log_stdout log_warn message_bytes",
     ),
     (
         "they send the response, which the tests of responses and reuse cover",
@@ -136,7 +136,7 @@ const WITHOUT_ROW: [(&str, &str); 7] = [
     ),
     (
         "they serve Web APIs and Cloudflare's bindings, whose errors the suite `workers` covers",
-        "assets_fetch assets_read crypto_digest crypto_ed25519_public_key crypto_generate_key crypto_sign crypto_verify
+        "assets_fetch assets_read crypto_sign
          db_statements derive_from_password fetch_start object_start response_cache_start service_call_start
          service_reply tcp_send tcp_start web_call web_result websocket_accept_start websocket_pair websocket_pair_send
          websocket_release websocket_respond websocket_send websocket_start websocket_take",

@@ -13,7 +13,7 @@ async fn a_value_arrives_whole_or_the_call_fails_in_a_handler_and_in_an_object()
     let tenant = node.tenant("shop").await;
     let orama = Orama::for_tenant(&tenant);
     let dir = orama.home().join("app");
-    let manifest = "name: app\ncompatibility: workers\ndurable_objects: [Checker]";
+    let manifest = "name: app\ndurable_objects: [Checker]";
     let source = include_str!("../../../guests/scripts/exact-values.js");
     write(
         &dir,
@@ -39,19 +39,13 @@ async fn function_yaml_creates_renames_and_deletes_a_class() {
     };
 
     configure("Counter", "durable_objects: [Counter]");
-    fails(&orama, &dir, DEPLOY, &["`compatibility: workers`"]).await;
-
-    configure(
-        "Counter",
-        "compatibility: workers\ndurable_objects: [Counter]",
-    );
     let output = orama.ok_in(&dir, DEPLOY).await;
     assert!(output.contains("created Counter"), "{output}");
     assert_eq!(tenant.invoke("app", "").await.text(), "1");
 
     configure(
         "Tally",
-        "compatibility: workers\ndurable_objects: [Tally]\nclass_migrations: {renamed: [{from: Counter, to: Tally}]}",
+        "durable_objects: [Tally]\nclass_migrations: {renamed: [{from: Counter, to: Tally}]}",
     );
     let output = orama.ok_in(&dir, DEPLOY).await;
     assert!(output.contains("renamed Counter to Tally"), "{output}");

@@ -66,7 +66,6 @@ pub(super) fn functions() -> anyhow::Result<[Function; 3]> {
         id,
         deploy: Deploy::new(id, module)
             .public()
-            .metadata("compatibility", json!("workers"))
             .metadata("reuse", json!(reuse)),
     };
     Ok([

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 
 use orama_js::{Files, Script};
-use orama_proto::function::Compatibility;
 use orama_proto::limits::WASM_MAX_BYTES;
 use tokio::process::Command;
 
@@ -14,7 +13,6 @@ use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
 use super::super::static_assets;
-use super::super::wrangler::config::wrangler_file;
 use super::super::wrangler::{OUTPUT_DIR, bindings, bundler, entry, site};
 use super::{esbuild, run_compiler};
 
@@ -40,14 +38,6 @@ impl Files for Project {
 
 /// Writes the module for the script with the entry point `entry`, bundling it first if necessary.
 pub async fn build(project: &Project, entry: &str, module: &Path, out: &mut Output) -> Result<()> {
-    if project.manifest.spec.options.compatibility != Compatibility::Workers
-        && let Some(file) = wrangler_file(&project.dir)
-    {
-        out.warn(format_args!(
-            "this project has {file}, but function.yaml lacks `compatibility: workers`, so I/O is serial and \
-             responses wait for `waitUntil`: see docs/guides/coming-from-workers.md"
-        ));
-    }
     let reason = match Script::read(project, entry) {
         Ok(script) => match reason_to_bundle(project, &script) {
             Some(reason) => reason,

@@ -13,7 +13,7 @@ type Result struct {
 	Bytes   []byte
 	Number  int64
 	Warning string
-	// LastError is set if the call has failed. Nodes before 0.3.19 send only Warning.
+	// LastError is set if the call has failed.
 	LastError *Error `json:"last_error"`
 	// IsPresent distinguishes empty Bytes from none.
 	IsPresent bool

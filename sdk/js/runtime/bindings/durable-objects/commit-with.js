@@ -7,7 +7,7 @@ import { operations } from "../../database.js";
 import { OramaError, lastError } from "../../platform.js";
 import { finishWrites, hasQueuedWrites } from "../../sql-queue.js";
 import { sql } from "../../statement.js";
-import { BEGIN_EARLIER_CALLS, END_EARLIER_CALLS, hasTurnOperations, tellHost } from "./turn.js";
+import { BEGIN_EARLIER_CALLS, END_EARLIER_CALLS } from "./turn.js";
 
 /** The kinds of `durable_commit_with`. */
 const [STATEMENTS, MESSAGES] = [0, 1];
@@ -16,12 +16,12 @@ const SEND_REQUEST = Symbol.for("orama.sendRequest");
 
 /** The commit must not overtake the SQL of earlier turns. That of the open turn is not queued yet. */
 function finishEarlierWrites() {
-  if (!hasTurnOperations || !hasQueuedWrites()) return;
-  tellHost(BEGIN_EARLIER_CALLS);
+  if (!hasQueuedWrites()) return;
+  host.durable_transaction(BEGIN_EARLIER_CALLS);
   try {
     finishWrites();
   } finally {
-    tellHost(END_EARLIER_CALLS);
+    host.durable_transaction(END_EARLIER_CALLS);
   }
 }
 

@@ -1,11 +1,12 @@
 // `ctx`, the first argument of an object's constructor.
+import { host } from "orama:native";
 import { ownExports } from "../../handlers.js";
 import { waitUntil } from "../../loop.js";
 import { HibernationApi } from "../websockets/hibernation.js";
 import { abort, blockConcurrencyWhile } from "./event-loop.js";
 import { DurableObjectId } from "./id.js";
 import { createStorage } from "./storage.js";
-import { KEEP_DELETE_ALL, NO_ALARM_RETRY, hasAwaitedDeleteAll, tellHost } from "./turn.js";
+import { KEEP_DELETE_ALL, NO_ALARM_RETRY, hasAwaitedDeleteAll } from "./turn.js";
 
 /** @type {(feature: string) => never} */
 function unsupported(feature) {
@@ -51,8 +52,8 @@ export class DurableObjectState extends HibernationApi {
   /** @param {unknown} [reason] @param {{ retryAlarm?: boolean }} [options] */
   abort(reason = "Application called abort() to reset Durable Object.", options = undefined) {
     const error = new Error(`${reason}`);
-    if (options?.retryAlarm === false) tellHost(NO_ALARM_RETRY);
-    if (hasAwaitedDeleteAll) tellHost(KEEP_DELETE_ALL);
+    if (options?.retryAlarm === false) host.durable_transaction(NO_ALARM_RETRY);
+    if (hasAwaitedDeleteAll) host.durable_transaction(KEEP_DELETE_ALL);
     abort(error);
   }
 

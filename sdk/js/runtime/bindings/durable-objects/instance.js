@@ -19,7 +19,6 @@ import { DurableObjectState } from "./context.js";
 import { abort, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
 import { errorMessage, readMessage, valueMessage } from "./messages.js";
 import { callMember } from "./rpc.js";
-import { setRevision } from "./turn.js";
 import { deserialize } from "./values.js";
 
 /** An event is a u32 id, its kind, its flags, and then its message. */
@@ -42,7 +41,6 @@ const lacksAlarmHandler = () => instance !== undefined && typeof instance.alarm 
  */
 export function runObject(scriptExports) {
   const self = JSON.parse(decode(/** @type {Uint8Array} */ (host.durable_self())));
-  setRevision(self.revision);
   /** @type {Uint8Array | undefined} The first event, while it waits for the constructor and its locks. */
   let first;
   return runLoop(() => {

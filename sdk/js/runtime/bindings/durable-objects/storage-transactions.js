@@ -1,6 +1,6 @@
 // Nested transactions over all of an object's storage. The host rolls back keys and the alarm, and SQLite its pages.
 import { host, sqlite } from "orama:native";
-import { BEGIN_DELETING, END_DELETING, atTurnEnd, hasTurnOperations, tellHost } from "./turn.js";
+import { BEGIN_DELETING, END_DELETING, atTurnEnd } from "./turn.js";
 
 /** The operations of `durable_transaction`. */
 const [BEGIN_SYNC, BEGIN_ASYNC, COMMIT, ROLL_BACK] = [0, 1, 2, 3];
@@ -63,8 +63,7 @@ export class Transactions {
 
   /** Remembers `defer_foreign_keys` for the rest of the turn. SQLite forgets it after the next statement. */
   noteDeferral() {
-    // An older node would release outputs before the transaction of `spanTurn` commits.
-    if (this.depth > (this.#spansTurn ? 1 : 0) || !hasTurnOperations) return;
+    if (this.depth > (this.#spansTurn ? 1 : 0)) return;
     this.#defersKeys = Boolean(sqlite.run("PRAGMA defer_foreign_keys"));
     atTurnEnd.push(() => {
       this.#defersKeys = false;
@@ -134,7 +133,7 @@ export class Transactions {
     this.#mayGrow = !deletes || (this.#sqlDepth > 0 && this.#mayGrow);
     if (this.#isDeleting === !this.#mayGrow) return;
     this.#isDeleting = !this.#mayGrow;
-    tellHost(this.#isDeleting ? BEGIN_DELETING : END_DELETING);
+    host.durable_transaction(this.#isDeleting ? BEGIN_DELETING : END_DELETING);
   }
 
   /**

@@ -1,22 +1,9 @@
 // What the runtime tells the host about the open turn, and the work that is due at the turn's end.
-import { host } from "orama:native";
 
-/** The operations of `durable_transaction` that older nodes lack. */
+/** Operations of `durable_transaction`. */
 export const [KEEP_DELETE_ALL, NO_ALARM_RETRY] = [4, 5];
 export const [BEGIN_EARLIER_CALLS, END_EARLIER_CALLS] = [6, 7];
 export const [BEGIN_DELETING, END_DELETING] = [8, 9];
-
-export let hasTurnOperations = false;
-
-/** @param {number} revision From `durable_self`. */
-export function setRevision(revision = 1) {
-  hasTurnOperations = revision >= 2;
-}
-
-/** Does nothing on an older node. @param {number} operation */
-export function tellHost(operation) {
-  if (hasTurnOperations) host.durable_transaction(operation);
-}
 
 /** @type {(() => void)[]} They run once, before the turn is sealed, and must not run code of the script. */
 export const atTurnEnd = [];

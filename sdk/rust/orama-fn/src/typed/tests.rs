@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use serde::de::IgnoredAny;
 use serde::Deserialize;
 
 use super::*;
-use crate::tests::{envelope, Samples};
+use crate::tests::Samples;
 use crate::Event;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -107,19 +106,8 @@ fn only_json_handlers_quote_strings() {
 }
 
 #[test]
-fn events_have_the_bytes_of_their_message() {
-    // Such an enum buffers its input, so `data` cannot be read as raw text.
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Input {
-        Message(Event<IgnoredAny>),
-    }
-    let mut samples = Samples(12);
-    for _ in 0..5000 {
-        let message = samples.message();
-        let input = envelope(&samples.text(), &message);
-        crate::messages::keep_envelope(&input);
-        let Input::Message(event) = Format::Json.decode(&input).unwrap();
-        assert_eq!(event.bytes, message);
-    }
+fn an_event_has_the_bytes_of_a_binary_message() {
+    let input = br#"{"topic":"t","data":null,"data_base64":"AP8="}"#;
+    let event: Event<()> = Format::Json.decode(input).unwrap();
+    assert_eq!(event.bytes, [0, 255]);
 }

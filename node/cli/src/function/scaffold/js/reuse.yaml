@@ -1,0 +1,1 @@
+reuse: true   # faster; module-level variables survive between invocations
