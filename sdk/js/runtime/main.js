@@ -45,7 +45,7 @@ const SOCKET_OPEN = 8;
 const SOCKET_FRAME = 9;
 const SOCKET_CLOSE = 10;
 /** Flags in the return value of `load`. */
-const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS, REWRITES_HTML] = [1, 2, 4, 8];
+const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS] = [1, 2, 4];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
 const UNCALLED_HANDLERS_SHIFT = 16;
 /** Return values of `open` and `frame`: keep or close the WebSocket. */
@@ -102,8 +102,7 @@ function checkObjectClasses(script) {
 }
 
 export function load() {
-  const engineFlags =
-    (entrypoints ? SERVES_ENTRYPOINTS : 0) | (Object.hasOwn(globalThis, "HTMLRewriter") ? REWRITES_HTML : 0);
+  const engineFlags = entrypoints ? SERVES_ENTRYPOINTS : 0;
   let script;
   try {
     // An instance runs this again if the top level reads one of its variables or secrets.
