@@ -152,6 +152,7 @@ mod tests {
         let (send, lines) = mpsc::channel(4);
         let (_interrupt, interrupts) = mpsc::channel(1);
         let gateway = async {
+            crate::scripted::pass_version_check(&listener).await;
             let (stream, _) = listener.accept().await.unwrap();
             let mut socket = accept_async(stream).await.unwrap();
             send.send(frame(b"one\r".to_vec())).await.unwrap();

@@ -12,7 +12,7 @@ fn function(version: u64) -> String {
 
 #[tokio::test]
 async fn list_prints_a_table_or_raw_json() {
-    let called = r#","calls":{"count":4,"failed":1,"total_ms":6000,"slowest_ms":3000},"last_used":"2026-12-24T20:00:00.5Z"}"#;
+    let called = r#","calls":{"count":4,"failed":1,"errors":1,"total_ms":6000,"slowest_ms":3000},"last_used":"2026-12-24T20:00:00.5Z"}"#;
     let called = function(3).replace('}', called);
     let body = format!(r#"{{"functions":[{called}],"count":1}}"#);
     let server = ScriptedGateway::start(vec![(200, body.clone()), (200, body.clone())]).await;
