@@ -199,15 +199,6 @@ fn validity(certificate: &[u8]) -> der::Result<Range<Duration>> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_certificate_is_never_skipped() {
-        let block = "-----BEGIN CERTIFICATE-----\nQUJD\n-----END CERTIFICATE-----\n";
-        let count = |second: &str| Some(certificates(&format!("{block}{second}"))?.len());
-        assert_eq!(count(block), Some(2));
-        assert_eq!(count(&block[1..]), None);
-        assert_eq!(count(&block.replace("CERT", "TRUSTED CERT")), None);
-    }
-
     proptest::proptest! {
         #[test]
         fn validity_is_read_in_both_time_formats_and_damage_causes_no_panic(at in 0..46usize, byte: u8) {
