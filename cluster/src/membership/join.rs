@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use orama_proto::backoff::Backoff;
 use orama_proto::command::{MetaCommand, MetaRejection};
-use orama_proto::sql::SqlRules;
 use orama_proto::topology::{ClusterId, Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 
@@ -23,21 +22,6 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often the node logs why it is waiting.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Whether two versions work together: `1.4.2` and `1.5.0` do, `1.4` and `1.6` or `2.0` do not.
-pub(super) fn compatible(one: &str, other: &str) -> bool {
-    let parse = |text: &str| {
-        let mut parts = text.split(['.', '-', '+']).map(str::parse::<u64>);
-        Some((parts.next()?.ok()?, parts.next()?.ok()?))
-    };
-    match (parse(one), parse(other)) {
-        (Some((major, minor)), Some((their_major, their_minor))) => {
-            major == their_major && minor.abs_diff(their_minor) <= 1
-        }
-        // A custom build's version cannot be parsed, so it must match exactly.
-        _ => one == other,
-    }
-}
 
 /// Admits a node to the cluster, if this node leads and all checks pass. The request is idempotent.
 pub(super) async fn admit(core: &Core, from: NodeId, member: Member, pristine: bool) -> Response {
@@ -89,17 +73,15 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
     if member.id != from || member.name.is_empty() {
         return Response::Rejected("the member record does not belong to the caller".into());
     }
-    if !compatible(&core.options.version, &member.version) {
+    // An older node could not read what the members have stored since they passed the gate. Nothing is stored before the
+    // groups are placed.
+    let is_older = topology
+        .nodes
+        .values()
+        .all(|it| member.release() < it.release());
+    if is_older && !topology.groups.is_empty() {
         return Response::Rejected(format!(
-            "version {} is not compatible with version {}",
-            member.version, core.options.version
-        ));
-    }
-    // Reject a binary with older SQL rules, because it may be unable to apply the data groups' logs. This does not
-    // matter before the groups are placed, because there are no logs yet.
-    if SqlRules::known_by(member.release()) < topology.sql_rules() && !topology.groups.is_empty() {
-        return Response::Rejected(format!(
-            "all members use newer SQL rules than version {} supports: install version {}",
+            "all members run a newer release than {}: install version {}",
             member.version, core.options.version
         ));
     }
@@ -298,17 +280,4 @@ pub(super) async fn request(
 /// Spreads the requests over the members.
 fn rand_order() -> u32 {
     getrandom::u32().unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::compatible;
-
-    #[test]
-    fn neighbouring_versions_work_together() {
-        assert!(compatible("0.1.0", "0.1.9") && compatible("1.4.0", "1.5.2"));
-        assert!(compatible("1.5.0-rc1", "1.4.9") && compatible("dev", "dev"));
-        assert!(!compatible("1.4.0", "1.6.0") && !compatible("1.9.0", "2.0.0"));
-        assert!(!compatible("dev", "1.0.0") && !compatible("1", "2"));
-    }
 }

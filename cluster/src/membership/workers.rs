@@ -12,7 +12,7 @@ use orama_proto::topology::{Member, NodeState, Release, Topology};
 use orama_proto::{NodeId, Timestamp};
 
 use super::core::{Core, REMOVED};
-use super::join::{self, compatible, confirm_leadership, joined_response};
+use super::join::{self, confirm_leadership, joined_response};
 use super::wire::Response;
 use crate::meta::ProposeError;
 use crate::pubsub::REMOVED_PUBLISHER_KEPT;
@@ -61,7 +61,7 @@ fn rejection_reason(topology: &Topology, from: NodeId, worker: &Member) -> Optio
         .filter(|member| !Release::is_too_old(&member.version));
     let oldest = members.min_by_key(|member| member.release())?;
     // Reject a worker that is older than the oldest member, because it may be unable to read the metadata.
-    if worker.release() < oldest.release() || !compatible(&worker.version, &oldest.version) {
+    if worker.release() < oldest.release() {
         return Some(format!(
             "version {} is not compatible with version {} of the members",
             worker.version, oldest.version
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_with_an_incompatible_release_is_rejected() {
+    fn a_worker_with_an_older_release_is_rejected() {
         let members = |versions: [&str; 2]| Topology {
             nodes: (1..)
                 .zip(versions)
@@ -154,7 +154,6 @@ mod tests {
             rejection.is_some()
         };
         assert!(rejected(["0.4.0", "0.4.0"], "0.3.23"));
-        assert!(rejected(["0.3.23", "0.3.23"], "0.5.0"));
         assert!(!rejected(["0.3.23", "0.4.0"], "0.3.23"));
         assert!(!rejected(["0.3.23", "0.3.23"], "0.4.0"));
         // The record of a dead member decides nothing.

@@ -1,11 +1,13 @@
 //! In a cluster of two releases, entries use rules that every member supports.
 
+use orama_proto::topology::Release;
+
 use super::super::command::Command;
 use super::*;
 use crate::membership::ClusterError;
 
 /// The oldest release that forms a cluster with this one.
-const OLD: &str = "0.2.14";
+const OLD: &str = "0.3.23";
 
 /// The rules of the group's last transaction on `node`.
 fn last_rules(node: &Cluster, group: GroupId) -> Option<SqlRules> {
@@ -58,16 +60,16 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     write(&nodes[1], &id, "INSERT INTO t VALUES (1)").await;
     replicas_agree(&nodes[0], group, 3).await;
     for node in &nodes {
-        assert_eq!(last_rules(node, group), Some(SqlRules::Search));
+        assert_eq!(last_rules(node, group), Some(SqlRules::DeclaredTypes));
     }
     write_platform_table(&nodes[0], &id).await.unwrap();
 
     // Upgrade the last old node. It keeps its old entries, and new entries use the new rules.
     nodes.pop().unwrap().shutdown().await;
     nodes.push(sites[2].join(&[&sites[0]]).await);
-    until("all nodes use the newest rules", || {
-        let uses_newest_rules = |n: &Cluster| n.topology().sql_rules() == SqlRules::NEWEST;
-        nodes.iter().all(uses_newest_rules)
+    until("all nodes are upgraded", || {
+        let is_upgraded = |n: &Cluster| n.topology().all_nodes_support(Release::V0_4);
+        nodes.iter().all(is_upgraded)
     })
     .await;
     settled(&nodes[0], 3).await;
@@ -86,7 +88,7 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     let mut options = joiner.options(&[&sites[0]], 0);
     options.version = OLD.into();
     match joiner.start(options).await {
-        Err(ClusterError::Rejected(why)) => assert!(why.contains("newer SQL rules"), "{why}"),
+        Err(ClusterError::Rejected(why)) => assert!(why.contains("a newer release"), "{why}"),
         Err(other) => panic!("{other}"),
         Ok(_) => panic!("an old node was let in"),
     }
