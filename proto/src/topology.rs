@@ -44,89 +44,6 @@ impl NodeState {
 #[display("{_0}.{_1}.{_2}")]
 pub struct Release(pub u64, pub u64, pub u64);
 
-/// Declares the gates: the releases that introduced something which older nodes would fail on or ignore.
-macro_rules! gates {
-    ($($(#[$doc:meta])+ $name:ident = ($major:literal, $minor:literal, $patch:literal);)+) => {
-        impl Release {
-            $($(#[$doc])+ pub const $name: Self = Self($major, $minor, $patch);)+
-
-            /// Every gate, with its name.
-            pub const GATES: &[(&str, Self)] = &[$((stringify!($name), Self::$name)),+];
-        }
-    };
-}
-
-// A new gate raises the workspace's patch number in the same commit. Otherwise earlier builds with that number would
-// pass a gate that they do not know. For the same reason, nothing is added to a gate later: see `golden_gates.rs`.
-gates! {
-    /// Keeps `AUTOINCREMENT` counters in a restore, and rejects one that breaks triggers, views or search indexes.
-    CHECKED_RESTORES = (0, 2, 16);
-    /// Reports the health of its links.
-    LINK_HEALTH = (0, 2, 17);
-    /// Adds data groups to a running cluster, and records the group of each new namespace.
-    ADDED_GROUPS = (0, 2, 17);
-    /// Carries `last_insert_rowid()` and `changes()` from one SQL call of an invocation to the next.
-    SQL_SESSIONS = (0, 2, 17);
-    /// Introduced the bindings and settings of Wrangler projects.
-    BINDINGS = (0, 2, 18);
-    /// Reads invocation records with a method, path and response status.
-    RESPONSE_STATUS = (0, 2, 18);
-    /// Introduced canary releases.
-    CANARIES = (0, 2, 18);
-    /// Introduced session consistency for SQL reads.
-    READ_SESSIONS = (0, 2, 18);
-    /// Reports whether its replicas are usable, and hands over everything that it stores before it leaves.
-    HANDOVER = (0, 2, 19);
-    /// Enforces `private_versions` in `function.yaml`.
-    PRIVATE_VERSIONS = (0, 2, 19);
-    /// Introduced the rotation of signing keys and data keys, named operators, and the origins of API keys.
-    KEY_ROTATION = (0, 3, 1);
-    /// Introduced streaming request bodies, and HTTP requests that outlast the function's timeout.
-    STREAMING_REQUESTS = (0, 3, 2);
-    /// Introduced Durable Objects.
-    DURABLE_OBJECTS = (0, 3, 3);
-    /// Restores a database by installing the backup's file.
-    ADOPTION = (0, 3, 4);
-    /// Reports whether it makes progress, and whether it has a master key.
-    PROGRESS = (0, 3, 5);
-    /// Publishes a token key before it signs, and reports that a request body did not fit into a Durable Object.
-    ANNOUNCED_KEYS = (0, 3, 6);
-    /// Reads invocation records with a node and a socket event, and searches them by node and user.
-    RECORD_ORIGINS = (0, 3, 7);
-    /// Exports and imports whole Durable Objects, and keeps their exhausted alarms.
-    OBJECT_REPAIR = (0, 3, 8);
-    /// Stores each static asset once, however many versions have it, and has the operations of `HTMLRewriter`.
-    SHARED_ASSETS = (0, 3, 9);
-    /// Sends a data group's commit position in its responses to forwarded writes and to requests for a read index.
-    COMMIT_IN_RESPONSES = (0, 3, 10);
-    /// Reads stored files whose trailer has a checksum for each block.
-    BLOCK_CHECKSUMS = (0, 3, 11);
-    /// Enforces `run_retention` in `function.yaml`.
-    RUN_RETENTION = (0, 3, 12);
-    /// Checks the copies of databases, and reports its damaged data and how far its histories reach.
-    CHECKED_COPIES = (0, 3, 13);
-    /// Requests that are bound to a namespace's creation, and machine code from members.
-    SHARED_CODE = (0, 3, 14);
-    /// `ws_events`, `ws_ping`, commands for a user's sockets, and request heads in the event queue.
-    SOCKET_EVENTS = (0, 3, 15);
-    /// Checks a migration inside its transaction.
-    MIGRATIONS = (0, 3, 17);
-    /// Compares committed entries with the leader, reports a diverged member or a wrong clock, and finds a time in a
-    /// history that a wrong clock has dated.
-    RESTORED_MACHINES = (0, 3, 18);
-    /// Has `last_error` and the named socket and log functions, reports the codes of socket commands, and links the
-    /// unknown imports of a JavaScript engine to stubs.
-    LAST_ERROR = (0, 3, 19);
-    /// Keeps `AUTOINCREMENT` counters and triggers in imports and migrations.
-    KEPT_COUNTERS = (0, 3, 20);
-    /// Gives a module its `env` through WASI, and returns the declared types of columns.
-    WASI_ENV = (0, 3, 21);
-    /// Reads from a worker's load report how many of its calls wait for this member's data.
-    WAITING_CALLS = (0, 3, 22);
-    /// Tells other nodes which members have reported their divergence.
-    DIVERGENCE_REPORTS = (0, 3, 23);
-}
-
 impl Release {
     /// The oldest release that forms a cluster with this one. The data of all earlier releases still opens.
     pub const OLDEST: Self = Self(0, 3, 23);
@@ -234,8 +151,8 @@ pub struct Topology {
     pub epoch: u64,
     /// The members. Each holds the metadata, and the data groups that are placed on it.
     pub nodes: BTreeMap<NodeId, Member>,
-    /// Nodes that run functions and hold no data. They may join and leave at any time: no group is placed on them, and
-    /// new features do not wait for them to be upgraded. Their state is always `Active`.
+    /// Nodes that run functions and hold no data. They may join and leave at any time: no group is placed on
+    /// them. Their state is always `Active`.
     pub workers: BTreeMap<NodeId, Member>,
     pub groups: BTreeMap<GroupId, Placement>,
 }
@@ -249,19 +166,6 @@ impl Topology {
     /// The members and the workers.
     pub fn all_nodes(&self) -> impl Iterator<Item = &Member> {
         self.nodes.values().chain(self.workers.values())
-    }
-
-    /// Whether every member has this release or a later one.
-    pub fn members_support(&self, release: Release) -> bool {
-        self.nodes
-            .values()
-            .all(|member| member.release() >= release)
-    }
-
-    /// Whether a node is a member or worker that runs at least this release.
-    pub fn node_supports(&self, node: NodeId, release: Release) -> bool {
-        let known = self.nodes.get(&node).or_else(|| self.workers.get(&node));
-        known.is_some_and(|known| known.release() >= release)
     }
 
     /// Whether every member and worker has this release or a later one.
@@ -313,8 +217,8 @@ mod tests {
         };
         let mut topology = Topology::default();
         topology.nodes.insert(stopped.id, stopped);
-        assert!(topology.members_support(Release::OLDEST));
-        assert!(!topology.members_support(Release::V0_4));
+        assert!(topology.all_nodes_support(Release::OLDEST));
+        assert!(!topology.all_nodes_support(Release::V0_4));
         assert_eq!(topology.sql_rules(), SqlRules::DeclaredTypes);
     }
 }

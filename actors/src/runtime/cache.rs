@@ -15,7 +15,7 @@ mod transfer;
 use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File};
 use std::hash::Hash;
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Read, Seek};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 

@@ -37,13 +37,6 @@ pub enum StorageFault {
         /// The file that proves that there was a log.
         witness: PathBuf,
     },
-    /// The log was written in a layout that was never released and cannot be read.
-    #[error(
-        "{path} is a Raft log in a format that was never released and that this version cannot \
-         read; start with an empty data directory and deploy again, or use the binary that wrote \
-         it"
-    )]
-    LogLayout { path: PathBuf },
     /// One record of the log does not verify.
     #[error("the Raft log of group {group} is damaged: {record}: {what}")]
     LogRecord {

@@ -128,7 +128,6 @@ pub(super) struct Recovery<'a> {
 /// Fails if the log is missing although other files exist. The log's first segment is created first, so any other file
 /// proves that there was a log.
 pub(super) fn reject_lost_log(paths: &Paths) -> Result<(), StorageFault> {
-    log::reject_old_layout(&paths.log)?;
     let segments = log::segments(&paths.log).map_err(|e| StorageFault::io(&paths.log, e))?;
     if !segments.is_empty() {
         return Ok(());

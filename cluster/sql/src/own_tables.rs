@@ -343,35 +343,35 @@ impl Set {
     }
 }
 
-/// The oldest rules that have the tables which a platform statement needs, and the newest rules that affect it. The
-/// upper bound avoids creating unrelated tables, which could fail the statement in a full database.
-pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
+/// The newest rules that affect a platform statement. Newer ones would create unrelated tables, which could fail the
+/// statement in a full database.
+pub fn rules_for(sql: &str) -> SqlRules {
     if sql == COMPACT {
-        (SqlRules::LargeSorts, SqlRules::LargeSorts)
+        SqlRules::LargeSorts
     } else if sql == crate::restore::RESTORE {
-        (SqlRules::Search, SqlRules::CheckedRestores)
+        SqlRules::CheckedRestores
     } else if sql == crate::restore::ADOPT {
-        (SqlRules::Adoption, SqlRules::Adoption)
+        SqlRules::Adoption
     } else if sql.contains(durable_object_tables::PREFIX) {
-        (SqlRules::DurableObjects, SqlRules::DurableObjects)
+        SqlRules::DurableObjects
     } else if sql.contains(kv_and_r2_tables::PREFIX) {
-        (SqlRules::Objects, SqlRules::Objects)
+        SqlRules::Objects
     } else if sql == crate::SCRUB || workflow_tables::NAMES.iter().any(|name| sql.contains(name)) {
-        (SqlRules::Search, SqlRules::Search)
+        SqlRules::Search
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {
-        (SqlRules::CallUsage, SqlRules::CallUsage)
+        SqlRules::CallUsage
     } else if sql.contains("_orama_event_counts") {
-        (SqlRules::EventCounts, SqlRules::EventCounts)
+        SqlRules::EventCounts
     } else if sql.contains(platform_sql!(INTO_EVENTS))
         || sql.contains(platform_sql!(INTO_DEAD_LETTERS))
     {
-        (SqlRules::OwnTables, SqlRules::EventCounts)
+        SqlRules::EventCounts
     } else if sql.contains("_orama_files") {
-        (SqlRules::Files, SqlRules::Files)
+        SqlRules::Files
     } else if sql.contains(platform_sql!(INSERT_DEVICE)) {
-        (SqlRules::OwnTables, SqlRules::PushTokens)
+        SqlRules::PushTokens
     } else {
-        (SqlRules::OwnTables, SqlRules::OwnTables)
+        SqlRules::OwnTables
     }
 }
 
@@ -401,7 +401,7 @@ mod tests {
             ("DELETE FROM _orama_events", SqlRules::OwnTables),
             ("DELETE FROM _orama_devices", SqlRules::OwnTables),
         ] {
-            assert_eq!(rules_for(sql), (SqlRules::OwnTables, newest), "{sql}");
+            assert_eq!(rules_for(sql), newest, "{sql}");
         }
         assert_eq!(platform_sql!(BLOCKED_DUE), "9000000000000000");
         assert_eq!(platform_sql!(ANONYMOUS_CALLER), r#""Anonymous""#);

@@ -75,10 +75,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error(
-        "it has version {0}, this binary reads {VERSION} to {}",
-        version(SqlRules::NEWEST)
-    )]
+    #[error("it has version {0}, this binary reads {VERSION} to {newest}", newest = version(SqlRules::NEWEST))]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),

@@ -307,7 +307,7 @@ impl DataGroups {
             }
             Err(error) => {
                 if has_copy {
-                    self.fence_in_favour_of(node, machine, id).await;
+                    Self::fence_if_damaged(machine, id).await;
                 }
                 Err(error.to_string().into())
             }

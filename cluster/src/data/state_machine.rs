@@ -84,14 +84,6 @@ pub(super) fn affects_event_queue(transaction: &SqlTransaction) -> bool {
     ops.any(|op| op.kind == OpKind::Own && orama_sql::concerns_queue(&op.sql))
 }
 
-/// The rules for a transaction's platform statements, if any: the oldest rules that support them, and the newest rules
-/// that affect them.
-fn rules_for_own(transaction: &SqlTransaction) -> Option<(SqlRules, SqlRules)> {
-    let platform_ops = transaction.ops.iter().filter(|op| op.kind == OpKind::Own);
-    let rules_per_op = platform_ops.map(|op| orama_sql::rules_for(&op.sql));
-    rules_per_op.reduce(|all, one| (all.0.max(one.0), all.1.max(one.1)))
-}
-
 /// Applies a group's log to its databases on this node.
 pub(super) struct DataStateMachine {
     pub(super) group: GroupId,
@@ -384,17 +376,14 @@ impl DiskMachine for DataStateMachine {
             if (self.is_stale)(&transaction.database) {
                 return Err("the namespace was deleted and recreated".into());
             }
-            if let Some((oldest, newest)) = rules_for_own(transaction) {
-                if rules < oldest {
-                    let text = "some members run an older release that does not support the platform's tables";
-                    return Err(text.into());
-                }
-                // Do not lower the rules if tenant statements may need full-text search. The writer then chooses which
-                // platform tables to create (`rules_of_own_tables`).
-                let is_mixed = transaction.ops.iter().any(|op| op.kind != OpKind::Own);
-                if !is_mixed {
-                    rules = rules.min(newest);
-                }
+            // Do not lower the rules if tenant statements may need full-text search. The writer then chooses which
+            // platform tables to create (`rules_of_own_tables`).
+            if transaction.ops.iter().all(|op| op.kind == OpKind::Own) {
+                let needed = transaction
+                    .ops
+                    .iter()
+                    .map(|op| orama_sql::rules_for(&op.sql));
+                rules = rules.min(needed.max().unwrap_or(rules));
             }
         }
         self.stamper.stamp(command, rules);

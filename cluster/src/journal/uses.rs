@@ -1,7 +1,7 @@
 //! When functions, secrets, files and API keys were last used.
 //!
 //! Each has one row, `namespace 0 kind name`, with the time in microseconds. This table was added later than the
-//! others. A missing table is read as empty, and earlier releases ignore it.
+//! others. A missing table is read as empty.
 
 use orama_proto::journal::{KeyUse, UsedResource};
 use orama_proto::{FunctionName, Namespace, SecretName, Timestamp};

@@ -162,8 +162,7 @@ macro_rules! settings {
         }
 
         impl DeployMetadata {
-            /// Metadata with only the options that differ from their defaults, since an older gateway rejects keys
-            /// that it does not know.
+            /// Metadata with only the options that differ from their defaults.
             pub(crate) fn from_options(options: &KnownOptions) -> Self {
                 let options = options.clone();
                 Self {

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use orama_proto::api::{ClusterStatus, NamespaceList};
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Node, Orama, Tenant, older_release, orama_binary};
+use orama_tests::{Node, Orama, Tenant};
 use reqwest::Method;
 use serde_json::json;
 

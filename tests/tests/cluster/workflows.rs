@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::{Database, first_column};
-use orama_tests::{Deploy, PATIENCE, Tenant, eventually, guests, orama_binary, size};
+use orama_tests::{Deploy, PATIENCE, Tenant, eventually, guests, size};
 use reqwest::Method;
 use serde_json::{Value, json};
 

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use orama_proto::ErrorCode;
 use orama_proto::invocation::{InvocationRecord, InvocationStatus};
-use orama_tests::cluster::{Cluster, Options};
+use orama_tests::cluster::Cluster;
 use orama_tests::{
-    Deploy, Node, Orama, Reply, Tenant, await_record, eventually, expect_failure, expect_success,
-    gate, guests, older_release, orama_binary, raw, size,
+    Deploy, Node, Reply, Tenant, await_record, eventually, expect_failure, gate, guests, raw, size,
 };
 use reqwest::Method;
 use serde_json::json;

@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use orama_tests::{
-    Node, Orama, Upstream, eventually, guests, http_client, older_release, orama_binary,
-};
+use orama_tests::{Node, Orama, Upstream, eventually, guests, http_client, orama_binary};
 use tokio::process::Command;
 
 use super::development::Dev;

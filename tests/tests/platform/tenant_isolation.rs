@@ -3,9 +3,7 @@
 use futures::{SinkExt, StreamExt};
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{
-    Deploy, Node, PATIENCE, RecordedRequest, Tenant, Upstream, guests, orama_binary,
-};
+use orama_tests::{Deploy, Node, PATIENCE, RecordedRequest, Tenant, Upstream, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

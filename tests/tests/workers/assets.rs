@@ -5,9 +5,6 @@ mod sharing;
 
 use std::path::Path;
 
-use orama_proto::ContentId;
-use orama_proto::function::FunctionOptions;
-use orama_proto::topology::Release;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Node, Orama, Reply, orama_binary, raw, seed, setting, size};
 use serde_json::{Value, json};
@@ -74,21 +71,6 @@ fn write_worker(dir: &Path, code: &str, assets: &Value) {
         dir,
         &[("wrangler.json", &config.to_string()), ("index.js", code)],
     );
-}
-
-#[test]
-fn settings_and_archives_that_older_nodes_cannot_serve_are_gated() {
-    let since = |options: Value| FunctionOptions::read(options.to_string()).since();
-    let archive = |bytes: u64| json!({"pages": {"cid": ContentId::of(b""), "bytes": bytes}});
-    assert_eq!(since(archive(32 << 20)), Release::OLDEST);
-    for options in [
-        archive((32 << 20) + 1),
-        json!({"asset_routing": {}}),
-        json!({"own_paths": true}),
-        json!({"client_ip_header": true}),
-    ] {
-        assert_eq!(since(options), Release::BINDINGS);
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

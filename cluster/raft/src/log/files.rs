@@ -63,7 +63,6 @@ pub(super) struct Directory {
 impl Directory {
     /// Opens or creates the directory, and removes partially created segments.
     pub(super) fn open(path: &Path) -> Result<Self, StorageFault> {
-        reject_old_layout(path)?;
         make_dir(path).map_err(|e| StorageFault::io(path, e))?;
         if let Some(parent) = path.parent() {
             sync_dir(parent).map_err(|e| StorageFault::io(parent, e))?;
@@ -108,16 +107,6 @@ fn take_lock(dir: &Path) -> Result<File, StorageFault> {
 /// Whether the log is open, in any process.
 pub(super) fn is_locked(dir: &Path) -> bool {
     matches!(take_lock(dir), Err(StorageFault::Busy { .. }))
-}
-
-/// Fails if a log in the earlier, unreleased redb format exists, so that it is not silently ignored.
-pub fn reject_old_layout(path: &Path) -> Result<(), StorageFault> {
-    let old = path.with_extension("redb");
-    match old.try_exists() {
-        Ok(false) => Ok(()),
-        Ok(true) => Err(StorageFault::LogLayout { path: old }),
-        Err(e) => Err(StorageFault::io(old, e)),
-    }
 }
 
 fn number(name: &str) -> Option<u32> {

@@ -37,7 +37,7 @@ use super::fault::{HaltReason, StorageFault};
 use super::metrics::Metrics;
 use super::types::{Position, VoteRecord};
 
-pub use self::files::{reject_old_layout, segments};
+pub use self::files::segments;
 pub use self::probe::LogProbe;
 pub use self::storage::GroupLog;
 pub use self::view::LogView;

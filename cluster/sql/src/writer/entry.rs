@@ -63,7 +63,7 @@ fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
         return rules;
     }
     let platform_ops = ops.iter().filter(|op| op.kind == OpKind::Own);
-    let needed = platform_ops.map(|op| crate::rules_for(&op.sql).1);
+    let needed = platform_ops.map(|op| crate::rules_for(&op.sql));
     needed.max().unwrap_or(rules)
 }
 

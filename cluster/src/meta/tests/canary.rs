@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::function::CanaryState::{self, Aborted, Promoted, Running};
 use orama_proto::function::{Canary, FunctionOptions, FunctionStatus, Origin};
-use orama_proto::topology::Release;
 use orama_proto::{Timestamp, limits};
 use orama_raft::Machine;
 use proptest::prelude::*;

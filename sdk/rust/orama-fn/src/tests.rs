@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{args, base64, db, object, Event, Json};
+use crate::{args, db, object, Event, Json};
 
 /// A xorshift generator with a fixed seed.
 pub(crate) struct Samples(pub(crate) u64);

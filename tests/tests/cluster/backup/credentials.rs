@@ -1,11 +1,11 @@
 //! The credentials and keys that a backup holds, and those that a restored cluster shares with production.
 
 use orama_proto::api::CreateKeyResponse;
-use orama_tests::{Deploy, Node, Tenant, guests, older_release};
+use orama_tests::{Deploy, Node, Tenant, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{KEY, operator, output_of, state, upload};
+use super::{operator, output_of, state, upload};
 
 /// A namespace with a secret, a function that reads it, and a file.
 struct Shop {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Node, Rng, Tenant, eventually, older_release, orama_binary, seed, size};
+use orama_tests::{Node, Rng, Tenant, eventually, seed, size};
 use serde_json::Value;
 
 use super::{PARTIAL, operator};

@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use orama_tests::clock::Clock;
-use orama_tests::{Node, Orama, Tenant, older_release};
+use orama_tests::{Node, Orama, Tenant};
 
-use super::{KEY, chunk_files, operator};
+use super::{chunk_files, operator};
 
 const LARGE_BYTES: usize = 500_000;
 

@@ -1,8 +1,6 @@
 //! A restore must not cause ids to be reused, and its preview names the affected tables.
 
-use orama_proto::ErrorCode;
-use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Node, Orama, older_release, orama_binary};
+use orama_tests::{Node, Orama};
 
 use super::*;
 

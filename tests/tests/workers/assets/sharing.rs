@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use orama_proto::asset_archive;
 use orama_proto::asset_pieces::Patch;
-use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Node, Orama, Tenant, eventually, guests, older_release, orama_binary};
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Node, Orama, Tenant};
 use reqwest::Method;
 
 use super::DEPLOY;

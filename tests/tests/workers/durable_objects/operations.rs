@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use orama_proto::ErrorCode;
-use orama_tests::cluster::{Cluster, Options};
-use orama_tests::durable_objects::{Object, Workload, WorkloadOptions, deploy, try_deploy};
-use orama_tests::{
-    Deploy, PATIENCE, Rng, Tenant, eventually, guests, older_release, orama_binary, seed, size,
-};
+use orama_tests::cluster::Cluster;
+use orama_tests::durable_objects::{Object, Workload, WorkloadOptions, deploy};
+use orama_tests::{PATIENCE, Rng, Tenant, seed, size};
 use serde_json::json;
 
 use super::failover::{THREE_NODES, start_cluster};
@@ -96,11 +93,4 @@ async fn deploy_drain_and_restarts_fail_no_call(cluster: &mut Cluster, shop: &Te
     let calls = workload.calls();
     let failed = Vec::from_iter(calls.iter().filter(|call| call.error.is_some()));
     assert!(failed.is_empty(), "of {} calls: {failed:#?}", calls.len());
-}
-
-pub(super) async fn upgrade(cluster: &mut Cluster, i: usize) {
-    cluster.stop(i).await;
-    let node = cluster.node_mut(i);
-    node.reconfigure(|builder| builder.binary(orama_binary()));
-    cluster.start_node(i).await;
 }

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::process::Command;
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{older_release, orama_binary};
 
 use super::*;
 

@@ -290,16 +290,3 @@ async fn open_log_locks_its_directory() {
         .collect();
     assert_eq!(names.len(), 2, "{names:?}");
 }
-
-#[test]
-fn unreleased_log_format_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("log");
-    std::fs::write(dir.path().join("log.redb"), "old").unwrap();
-    let error = RaftLog::open(&path, &metrics()).err().unwrap().to_string();
-    assert!(
-        error.contains("log.redb") && error.contains("empty data directory"),
-        "{error}"
-    );
-    assert!(!path.exists());
-}

@@ -4,13 +4,12 @@ use std::fs;
 use std::process::Command;
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{eventually, older_release};
+use orama_tests::eventually;
 use reqwest::Method;
 use serde_json::json;
 
 use super::{App, CLASS, limit_database};
 use crate::durable_objects::failover::THREE_NODES;
-use crate::durable_objects::operations::upgrade;
 
 fn words(command: &str) -> Vec<&str> {
     ["durable-object"]
