@@ -17,12 +17,11 @@ use crate::{ContentId, GroupId, Namespace, SecretName, Timestamp};
 
 /// Version of the records in a backup.
 pub const BACKUP_VERSION: u8 = 1;
-/// Version of a [`Manifest`] that is followed by the chunks of the platform's database. Releases before 0.2.12 cannot
-/// read it, which also keeps them from pruning these chunks.
-const MANIFEST_WITH_PLATFORM_VERSION: u8 = 2;
-/// The same layout, for a backup whose archives of static assets share chunks. It keeps releases before 0.3.13 from
-/// pruning these.
-const MANIFEST_WITH_SHARED_ASSETS_VERSION: u8 = 3;
+/// Version of a [`Manifest`], which is followed by the chunks of the platform's database. Releases before 0.3.13 cannot
+/// read it, which keeps them from pruning chunks that they do not know.
+const MANIFEST_VERSION: u8 = 3;
+/// The same layout, which those releases wrote. Before it, a manifest had [`BACKUP_VERSION`] and no such chunks.
+const EARLIER_MANIFEST_VERSION: u8 = 2;
 
 /// Starts the version of a database whose copies pass an integrity check. So an unchecked copy never counts as current.
 pub const CHECKED_VERSION_PREFIX: &str = "checked.";
@@ -114,37 +113,21 @@ pub struct Manifest {
     /// The chunks of the platform's database, an SQLite file. Only a backup of the whole cluster has any.
     #[serde(skip)]
     pub platform_database: Vec<ChunkId>,
-    /// Whether an archive of static assets is stored as an index of shared chunks.
-    #[serde(skip)]
-    pub shares_assets: bool,
 }
 
 impl Manifest {
-    /// Encodes the manifest in the oldest version that can hold it.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        match self.platform_database.as_slice() {
-            chunks if self.shares_assets => {
-                record::encode(MANIFEST_WITH_SHARED_ASSETS_VERSION, &(self, chunks))
-            }
-            [] => record::encode(BACKUP_VERSION, self),
-            chunks => record::encode(MANIFEST_WITH_PLATFORM_VERSION, &(self, chunks)),
-        }
+        record::encode(MANIFEST_VERSION, &(self, &self.platform_database))
     }
 
     /// Decodes a manifest of any version.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        if bytes.first() == Some(&BACKUP_VERSION) {
-            return record::decode(BACKUP_VERSION, bytes);
-        }
-        let shares_assets = bytes.first() != Some(&MANIFEST_WITH_PLATFORM_VERSION);
-        let version = if shares_assets {
-            MANIFEST_WITH_SHARED_ASSETS_VERSION
-        } else {
-            MANIFEST_WITH_PLATFORM_VERSION
+        let (manifest, platform_database) = match bytes.first() {
+            Some(&BACKUP_VERSION) => return record::decode(BACKUP_VERSION, bytes),
+            Some(&EARLIER_MANIFEST_VERSION) => record::decode(EARLIER_MANIFEST_VERSION, bytes)?,
+            _ => record::decode(MANIFEST_VERSION, bytes)?,
         };
-        let (manifest, platform_database) = record::decode(version, bytes)?;
         Ok(Self {
-            shares_assets,
             platform_database,
             ..manifest
         })

@@ -64,7 +64,6 @@ fn golden_records_of_backups() {
         cluster_keys: Some(wrapped("b1")),
         namespaces: vec![(namespace(), vec![ChunkId([3; 32])])],
         platform_database: Vec::new(),
-        shares_assets: false,
     };
     let files = vec![StoredFile {
         cid: "bafk".into(),
@@ -79,18 +78,12 @@ fn golden_records_of_backups() {
         platform_database: vec![ChunkId([4; 32])],
         ..manifest.clone()
     };
-    let with_shared_assets = Manifest {
-        shares_assets: true,
-        ..with_platform.clone()
-    };
-    for (sample, manifest) in [
-        ("manifest", manifest),
-        ("manifest-2", with_platform),
-        ("manifest-3", with_shared_assets),
-    ] {
-        golden.holds(sample, &manifest.encode().unwrap(), |bytes| {
-            Manifest::decode(bytes).unwrap().encode().unwrap()
-        });
+    golden.holds("manifest-3", &with_platform.encode().unwrap(), |bytes| {
+        Manifest::decode(bytes).unwrap().encode().unwrap()
+    });
+    for (sample, manifest) in [("manifest", manifest), ("manifest-2", with_platform)] {
+        let stored = golden.stored(sample, Vec::new);
+        assert_eq!(Manifest::decode(&stored).unwrap(), manifest, "{sample}");
     }
     check_record(&mut golden, "files", BACKUP_VERSION, &files);
 }

@@ -154,7 +154,6 @@ async fn copy_all(
         },
         namespaces: Vec::new(),
         platform_database: Vec::new(),
-        shares_assets: false,
     };
     let mut backup = Backup {
         name: String::new(),
@@ -175,7 +174,6 @@ async fn copy_all(
                     app.out
                         .warn(format_args!("{name}: the cluster cannot read {item}"));
                 }
-                backup.manifest.shares_assets |= copy.shares_assets;
                 backup.manifest.namespaces.push((name.clone(), copy.chunks));
                 backup.details.copies.insert(name.clone(), copy.details);
             }
@@ -290,7 +288,6 @@ fn reuse(backup: &mut Backup, source: &Backup, name: &Namespace) {
     let manifest = &mut backup.manifest;
     let chunks = source.chunks_of(name).unwrap_or_default();
     manifest.namespaces.push((name.clone(), chunks.to_vec()));
-    manifest.shares_assets |= source.manifest.shares_assets;
     let release = Release::from_version(&source.manifest.release);
     manifest.release = release
         .min(Release::from_version(&manifest.release))

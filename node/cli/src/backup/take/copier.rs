@@ -44,7 +44,6 @@ pub(super) struct NamespaceCopy {
     pub(super) chunks: Vec<ChunkId>,
     pub(super) details: CopyDetails,
     pub(super) summary: String,
-    pub(super) shares_assets: bool,
 }
 
 /// The result of one attempt to copy a namespace.
@@ -179,7 +178,6 @@ impl Copier<'_> {
         if classes::have_changed(&earlier, &backup.record.functions) {
             return Ok(Attempt::Inconsistent(CLASSES_CHANGED));
         }
-        let mut shares_assets = false;
         for module in modules(&backup) {
             let path = ["admin", "backup", "modules", module.cid()];
             match self
@@ -195,7 +193,6 @@ impl Copier<'_> {
                 }
                 result => result?,
             }
-            shares_assets |= archives::index_of(self.store, &module)?.is_some();
         }
         let (files, count) = self.files(&base_path, begun_at, &mut details).await?;
         // The snapshot may refer to content whose grace period has ended. A retry is faster, because it skips stored files.
@@ -216,7 +213,6 @@ impl Copier<'_> {
             chunks,
             details,
             summary,
-            shares_assets,
         }))
     }
 
