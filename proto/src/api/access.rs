@@ -38,16 +38,13 @@ pub struct NamespaceInfo {
     /// The number of its API keys.
     pub api_keys: u64,
     /// Whether cron schedules, triggers and queued events invoke its functions.
-    #[serde(default)]
     pub state: NamespaceState,
     /// Whether it was already paused in the backup that it was restored from. Resuming it clears this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused_in_backup: bool,
     /// Whether the operator has stopped all of its traffic.
-    #[serde(default)]
     pub suspended: bool,
     /// The number of the data group that holds its database.
-    #[serde(default)]
     pub data_group: Option<u32>,
 }
 
@@ -58,7 +55,6 @@ pub struct Revocation {
     pub message: String,
     /// The nodes that did not confirm the change, by name. If they are running, they may grant access until they
     /// reconnect.
-    #[serde(default)]
     pub unconfirmed_nodes: Vec<String>,
 }
 
@@ -143,7 +139,6 @@ pub struct RestoredNamespace {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
     /// Always true. The CLI of release 0.3.23 reads it.
-    #[serde(default)]
     pub accepts_database_file: bool,
 }
 
@@ -197,13 +192,11 @@ pub struct MasterKeyStatus {
     /// The number of keys that each master key wraps.
     pub wrapped_by: BTreeMap<String, u64>,
     /// The number of keys that this request rewrapped.
-    #[serde(default)]
     pub rewrapped: u64,
     /// When the oldest data key of any namespace was created. Absent if there are no namespaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_data_key_at: Option<Timestamp>,
     /// The namespaces whose data key rotation is running or was interrupted.
-    #[serde(default)]
     pub unfinished_rotations: Vec<String>,
     /// After a rotation: the nodes that could not be asked whether they have the active key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -51,7 +51,6 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diverged: Vec<String>,
     /// The problems of the network between reachable nodes.
-    #[serde(default)]
     pub network: NetworkProblems,
 }
 
@@ -249,13 +248,10 @@ pub struct LeaveResponse {
     /// A human-readable message.
     pub message: String,
     /// The node's id in hexadecimal. Use it in later requests, since another node may get the same name.
-    #[serde(default)]
     pub id: String,
     /// Whether the node has been removed. If false, the removal continues in the background.
-    #[serde(default)]
     pub gone: bool,
     /// The id of the responding node, which may be the node that is leaving.
-    #[serde(default)]
     pub answered_by: String,
     /// The data that the node should have had but lacks, and so cannot hand over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

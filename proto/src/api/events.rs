@@ -228,7 +228,6 @@ pub struct DeadLetterList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u64>,
     /// The number of older dead letters that were deleted because the function exceeded its space for them.
-    #[serde(default)]
     pub dropped: u64,
 }
 

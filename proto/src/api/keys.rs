@@ -57,7 +57,6 @@ pub struct KeyInfo {
     #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,
     /// Whether the key also has the scope `keys`.
-    #[serde(default)]
     pub manages_keys: bool,
     /// When the key expires. Absent if it never does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,7 +83,6 @@ pub struct KeyList {
     /// The number of API keys.
     pub count: usize,
     /// Whether a node did not report its last uses, so that a key may have been used later than listed.
-    #[serde(default)]
     pub last_used_incomplete: bool,
 }
 

@@ -148,10 +148,8 @@ pub struct RunRetried {
     #[serde(flatten)]
     pub run: WorkflowRun,
     /// The number of failed steps that run again.
-    #[serde(default)]
     pub repeated_failures: u64,
     /// The number of failed steps that throw their stored error again, because the workflow has begun to handle it.
-    #[serde(default)]
     pub handled_failures: u64,
 }
 

@@ -1,11 +1,11 @@
 //! Canary releases through the HTTP API: who gets which version, and what other operations do meanwhile.
 
-use orama_proto::ErrorCode::{Conflict, ServiceUnavailable};
+use orama_proto::ErrorCode::Conflict;
 use orama_proto::api::canary::CanaryStatus;
 use orama_proto::audit::AuditPage;
 use orama_proto::invocation::Trigger;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Node, Orama, PATIENCE, Reply, Socket, Tenant, guests, orama_binary};
+use orama_tests::{Node, Orama, PATIENCE, Reply, Socket, Tenant, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,6 +1,7 @@
 //! Black-box tests of releasing safely: error rates, canaries, HTTPS, and what has changed since the last release.
 
 mod canary_api;
+mod cli_versions;
 mod hashed_assets;
 mod last_release;
 mod outcomes;

@@ -6,10 +6,7 @@ use orama_proto::api::LogsPage;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::collector::Collector;
 use orama_tests::console::{self, Console};
-use orama_tests::{
-    Deploy, Node, Orama, PATIENCE, Reply, Tenant, await_record, gate, guests, older_release,
-    orama_binary,
-};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Reply, Tenant, await_record, gate, guests};
 use reqwest::Method;
 use serde_json::json;
 

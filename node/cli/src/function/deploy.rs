@@ -212,7 +212,6 @@ async fn upload_with_retries(
     loop {
         attempts += 1;
         let uploaded = upload(app, client, project, files.clone(), replaces, interrupt).await;
-        let uploaded = advice::on_invalid_deploy(client, uploaded).await;
         let name = project.manifest.name.as_str();
         let failure = match advice::on_conflict(client, &[name], uploaded).await {
             Err(CliError::Api(failure)) => failure,

@@ -224,8 +224,9 @@ async fn send_confirmed(
 
 async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
     let post = client.build_request(Method::POST, &["deployments"], &[urls::QUERY])?;
-    let sending = client.send(post.timeout(DEPLOY_TIMEOUT).json(request));
-    let mut result = advice::on_invalid_deploy(client, sending.await).await;
+    let mut result = client
+        .send(post.timeout(DEPLOY_TIMEOUT).json(request))
+        .await;
     if let Err(CliError::Api(failure)) = &mut result {
         // CI must be able to tell a rejected canary from an aborted one, which exits with 1.
         failure.of_deploy = canary;
@@ -327,8 +328,7 @@ async fn store<T: DeserializeOwned>(
             .header(CONTENT_TYPE, kind)
             .timeout(DEPLOY_TIMEOUT)
             .body(content.clone());
-        let stored = client.send(request).await;
-        match advice::on_invalid_deploy(client, stored).await {
+        match client.send(request).await {
             Err(CliError::Api(failure)) => {
                 let pause = retry_delay(app, failure, attempts)?;
                 tokio::time::sleep(pause).await;

@@ -164,29 +164,6 @@ async fn deploy_is_retried_only_when_the_gateway_is_busy() {
 }
 
 #[tokio::test]
-async fn invalid_deploy_suggests_an_upgrade_only_of_an_older_gateway() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().to_str().unwrap();
-    std::fs::write(dir.path().join("function.yaml"), "name: f\n").unwrap();
-    std::fs::write(dir.path().join("function.wasm"), b"\0asm\x01\0\0\0").unwrap();
-    let own = env!("CARGO_PKG_VERSION");
-    let upgrade = format!(
-        "the cluster (0.2.14) is older than this CLI ({own}); if it lacks a host function or a setting, upgrade it, \
-         or deploy with the CLI and SDK of its release"
-    );
-    for (release, expected) in [("0.2.14", Some(upgrade)), (own, None)] {
-        let version = format!(
-            r#"{{"version":"{release}","commit":"","build_time":"","started_at":"2026-01-02T03:04:05Z","uptime":"1s"}}"#
-        );
-        let responses = vec![(400, r#"{"error":"invalid"}"#), (200, version.as_str())];
-        let outcome = run_mocked(&["function", "deploy", path, "--no-build"], responses).await;
-        let error = outcome.result.unwrap_err();
-        assert_eq!(error.exit(), Some(Exit::Rejected));
-        assert_eq!(error.hint(), expected);
-    }
-}
-
-#[tokio::test]
 async fn conflict_names_the_commands_that_end_a_running_canary() {
     let with_canary = function(3).replace('}', r#","canary_version":4}"#);
     let of_another = with_canary.replace(r#""name":"f""#, r#""name":"g""#);
