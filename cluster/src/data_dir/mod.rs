@@ -31,6 +31,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
 use orama_mesh::NodeKey;
 use orama_proto::NodeId;
 use orama_proto::atomic_file;
@@ -435,11 +436,7 @@ fn generate_key() -> io::Result<NodeKey> {
 fn key_line(seed: &[u8; 32]) -> Zeroizing<String> {
     // The string is preallocated, because growing it would leave copies of the key in memory.
     let mut line = Zeroizing::new(String::with_capacity(2 * seed.len() + 18));
-    for byte in seed {
-        for digit in [byte >> 4, byte & 15] {
-            line.push(char::from_digit(digit.into(), 16).unwrap_or('0'));
-        }
-    }
+    HEXLOWER.encode_append(seed, &mut line);
     line.push_str(&format!(" {:016x}\n", xxh3_64(seed)));
     line
 }
@@ -449,12 +446,9 @@ fn read_key(path: &Path) -> io::Result<NodeKey> {
     let damaged = || io::Error::new(ErrorKind::InvalidData, "the node's key is damaged");
     let mut seed = Zeroizing::new([0; 32]);
     let digits = text.as_bytes().get(..64).ok_or_else(damaged)?;
-    for (byte, pair) in seed.iter_mut().zip(digits.chunks_exact(2)) {
-        for digit in pair {
-            let digit = char::from(*digit).to_digit(16).ok_or_else(damaged)?;
-            *byte = *byte << 4 | u8::try_from(digit).map_err(|_| damaged())?;
-        }
-    }
+    HEXLOWER
+        .decode_mut(digits, &mut *seed)
+        .map_err(|_| damaged())?;
     if *text != *key_line(&seed) {
         return Err(damaged());
     }

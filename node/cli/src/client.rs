@@ -484,11 +484,7 @@ fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "the request timed out".into();
     }
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
+    orama_proto::error::root_cause(error)
 }
 
 #[cfg(test)]

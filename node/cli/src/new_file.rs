@@ -1,18 +1,16 @@
 //! Atomic file writes: a file is either complete or absent, even if the command is interrupted.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, File, Permissions};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use tempfile::TempPath;
 
 use super::error::{CliError, Result};
 
-/// How many temporary names are tried. A killed process leaves its file behind.
-const NAME_ATTEMPTS: u32 = 16;
 /// The permissions of a file that only its owner can read.
-pub const PRIVATE_MODE: u32 = 0o600;
+const PRIVATE_MODE: u32 = 0o600;
 
 /// The file to write.
 pub struct Target {
@@ -78,7 +76,10 @@ impl Target {
     }
 
     fn dir(&self) -> &Path {
-        parent_dir(&self.file)
+        match self.file.parent() {
+            Some(dir) if !dir.as_os_str().is_empty() => dir,
+            _ => Path::new("."),
+        }
     }
 }
 
@@ -90,111 +91,42 @@ pub fn write_with_parents(path: &Path, content: impl AsRef<[u8]>) -> Result<()> 
         .map_err(CliError::file("cannot write", path))
 }
 
-fn parent_dir(file: &Path) -> &Path {
-    match file.parent() {
-        Some(dir) if !dir.as_os_str().is_empty() => dir,
-        _ => Path::new("."),
-    }
-}
-
 /// An unfinished file, which is deleted unless it is published.
-pub struct PartialFile(pub PathBuf);
+pub struct PartialFile(pub TempPath);
 
 impl PartialFile {
-    /// Creates the file at a path that must not exist.
-    pub fn create_at(path: PathBuf, mode: u32) -> io::Result<(Self, File)> {
-        let mut options = OpenOptions::new();
-        let file = options
-            .create_new(true)
-            .write(true)
-            .mode(mode)
-            .open(&path)?;
-        Ok((Self(path), file))
-    }
-
     /// Creates the file in the target's directory, so that it can be renamed.
     pub fn create(target: &Target, extension: &str) -> Result<(Self, File)> {
         let name = target.file.file_name().unwrap_or_default();
-        let mut attempt = 0;
-        loop {
-            let mut hidden_name = std::ffi::OsString::from(".");
-            hidden_name.push(name);
-            hidden_name.push(format!(".{}-{attempt}.{extension}", std::process::id()));
-            let path = target.file.with_file_name(hidden_name);
-            match Self::create_at(path, target.mode) {
-                Ok(created) => return Ok(created),
-                Err(e) if e.kind() == ErrorKind::AlreadyExists && attempt < NAME_ATTEMPTS => {
-                    attempt += 1;
-                }
-                Err(e) => {
-                    return Err(CliError::file("cannot write to directory", target.dir())(e));
-                }
-            }
-        }
+        let (file, path) = tempfile::Builder::new()
+            .prefix(&format!(".{}.", name.display()))
+            .suffix(&format!(".{extension}"))
+            .permissions(Permissions::from_mode(target.mode))
+            .tempfile_in(target.dir())
+            .map_err(CliError::file("cannot write to directory", target.dir()))?
+            .into_parts();
+        Ok((Self(path), file))
     }
 
     /// Renames the file to its final name.
-    pub fn publish(&self, target: &Target) -> Result<()> {
+    pub fn publish(self, target: &Target) -> Result<()> {
         let file = &target.file;
-        let moved = if target.force {
-            // The new file keeps the permissions of the old one.
-            fs::metadata(file)
-                .and_then(|old| fs::set_permissions(&self.0, old.permissions()))
-                .or_else(|e| match e.kind() {
-                    ErrorKind::NotFound => Ok(()),
-                    _ => Err(e),
-                })
-                .and_then(|()| fs::rename(&self.0, file))
-        } else {
-            // Never replace a file that was created after the check.
-            rename_no_replace(&self.0, file, &RENAME_METHODS)
+        let rename = || {
+            if target.force {
+                // The new file keeps the permissions of the old one.
+                match fs::metadata(file) {
+                    Ok(old) => fs::set_permissions(&self.0, old.permissions())?,
+                    Err(error) if error.kind() == ErrorKind::NotFound => {}
+                    Err(error) => return Err(error),
+                }
+                self.0.persist(file)?;
+            } else {
+                // Never replace a file that was created after the check.
+                self.0.persist_noclobber(file)?;
+            }
+            File::open(target.dir())?.sync_all()
         };
-        moved
-            .and_then(|()| File::open(target.dir())?.sync_all())
-            .map_err(CliError::file("cannot write", file))
-    }
-}
-
-/// A method to rename a file that never replaces another one.
-type RenameMethod = fn(&Path, &Path) -> io::Result<()>;
-
-/// Tried in order, because not every file system supports all of them.
-const RENAME_METHODS: [RenameMethod; 3] = [by_renameat, by_hard_link, by_placeholder];
-
-/// Renames `from` to `to` by the first method that works. An existing file stays.
-fn rename_no_replace(from: &Path, to: &Path, methods: &[RenameMethod]) -> io::Result<()> {
-    let mut result = Err(ErrorKind::Unsupported.into());
-    for method in methods {
-        result = method(from, to);
-        match &result {
-            Err(e) if e.kind() != ErrorKind::AlreadyExists => {}
-            _ => break,
-        }
-    }
-    result
-}
-
-fn by_renameat(from: &Path, to: &Path) -> io::Result<()> {
-    Ok(renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)?)
-}
-
-/// Hard-links the new name. The old name is deleted when the [`PartialFile`] is dropped.
-fn by_hard_link(from: &Path, to: &Path) -> io::Result<()> {
-    fs::hard_link(from, to)
-}
-
-/// Reserves the name by exclusively creating an empty file, then renames over that file.
-fn by_placeholder(from: &Path, to: &Path) -> io::Result<()> {
-    OpenOptions::new().create_new(true).write(true).open(to)?;
-    fs::rename(from, to).inspect_err(|_| {
-        let _ = fs::remove_file(to);
-    })
-}
-
-impl Drop for PartialFile {
-    fn drop(&mut self) {
-        // The file does not exist any more if it was renamed.
-        let _ = fs::remove_file(&self.0);
+        rename().map_err(CliError::file("cannot write", file))
     }
 }
 
@@ -211,36 +143,13 @@ mod tests {
 
     #[test]
     fn concurrently_created_file_is_not_replaced() {
-        fn unsupported(_: &Path, _: &Path) -> io::Result<()> {
-            Err(ErrorKind::InvalidInput.into())
-        }
         let dir = tempfile::tempdir().unwrap();
-        let from = dir.path().join("part");
-        let to = dir.path().join("a.db");
-        let text = |path: &Path| fs::read_to_string(path).unwrap();
-        for methods in [
-            &RENAME_METHODS[..],
-            &[unsupported, by_hard_link, by_placeholder],
-            &[unsupported, unsupported, by_placeholder],
-        ] {
-            fs::write(&from, "new").unwrap();
-            fs::write(&to, "somebody's").unwrap();
-            let error = rename_no_replace(&from, &to, methods).unwrap_err();
-            assert_eq!(error.kind(), ErrorKind::AlreadyExists);
-            assert_eq!(
-                (text(&from), text(&to)),
-                ("new".into(), "somebody's".into())
-            );
-            fs::remove_file(&to).unwrap();
-            rename_no_replace(&from, &to, methods).unwrap();
-            assert_eq!(text(&to), "new");
-            drop(PartialFile(from.clone()));
-            fs::remove_file(&to).unwrap();
-            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
-            // A failed rename leaves no empty file.
-            rename_no_replace(&from, &to, methods).unwrap_err();
-            assert!(!to.exists());
-        }
-        assert!(rename_no_replace(&from, &to, &[unsupported]).is_err());
+        let path = dir.path().join("a.db");
+        let target = Target::check(&path, false, "").unwrap();
+        let (partial, _) = PartialFile::create(&target, "part").unwrap();
+        fs::write(&path, "somebody's").unwrap();
+        partial.publish(&target).unwrap_err();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "somebody's");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }

@@ -10,6 +10,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use orama_proto::backoff::Backoff;
+use orama_proto::error::root_cause;
 use orama_proto::limits::KIB;
 use orama_proto::log_limiter::LogLimiter;
 use prost::Message;
@@ -47,7 +48,7 @@ pub(super) fn start<T: Entry>(
     let (client, thread) = match parts {
         Ok(parts) => parts,
         Err(error) => {
-            let error = cause(&*error);
+            let error = root_cause(&*error);
             tracing::warn!(signal, error, "the OpenTelemetry export cannot start");
             return None;
         }
@@ -103,7 +104,7 @@ struct Failure {
 impl From<reqwest::Error> for Failure {
     fn from(error: reqwest::Error) -> Self {
         Self {
-            reason: cause(&error.without_url()),
+            reason: root_cause(&error.without_url()),
             retry_after: Some(Duration::ZERO),
         }
     }
@@ -237,12 +238,4 @@ fn with_reason(text: String, reason: &str) -> String {
         "" => text,
         reason => format!("{text}: {reason}"),
     }
-}
-
-/// The innermost error. The outer ones only name layers of the HTTP client.
-fn cause(mut error: &dyn Error) -> String {
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
 }

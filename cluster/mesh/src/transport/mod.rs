@@ -70,19 +70,3 @@ fn boxed(
             .boxed(),
     )
 }
-
-/// The message of an error's root cause.
-pub(super) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut current = error;
-    loop {
-        // Unwrap an `io::Error` explicitly, because its `source` skips the wrapped error.
-        let inner = current
-            .downcast_ref::<std::io::Error>()
-            .and_then(|io| io.get_ref())
-            .map(|inner| inner as &(dyn std::error::Error + 'static));
-        match inner.or_else(|| current.source()) {
-            Some(next) => current = next,
-            None => return current.to_string(),
-        }
-    }
-}

@@ -14,12 +14,12 @@ use libp2p::gossipsub::Event;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
 use libp2p::{PeerId, Swarm};
+use orama_proto::error::root_cause;
 use orama_proto::log_limiter::LogLimiter;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::behaviour::{MeshBehaviour, MeshBehaviourEvent};
-use super::cause;
 use crate::addresses::{claim, ip_of};
 use crate::gossip::{self, GossipChannels, GossipFrame};
 use crate::key::node_of;
@@ -104,7 +104,7 @@ impl Driver {
             let id = self
                 .swarm
                 .listen_on(address.clone())
-                .map_err(|e| address_error(address, &cause(&e)))?;
+                .map_err(|e| address_error(address, &root_cause(&e)))?;
             unbound.insert(id, address);
         }
         let bound = timeout(BIND_TIMEOUT, async {
@@ -117,7 +117,7 @@ impl Driver {
                     } => {
                         if let Some(address) = unbound.get(&listener_id) {
                             let why = match reason {
-                                Err(e) => cause(&e),
+                                Err(e) => root_cause(&e),
                                 Ok(()) => "the listener closed".to_owned(),
                             };
                             return Err(address_error(address, &why));
@@ -239,7 +239,7 @@ impl Driver {
             } => {
                 if let Some(link) = self.shared.links.by_connection(connection_id) {
                     link.end(match why {
-                        Some(error) => CloseReason::broken(cause(&error)),
+                        Some(error) => CloseReason::broken(root_cause(&error)),
                         None => CloseReason::closed(),
                     });
                 }
@@ -336,10 +336,10 @@ impl Driver {
         self.shared.metrics.dial("failed");
         match error {
             DialError::Transport(errors) => match errors.first() {
-                Some((_, error)) => cause(error),
+                Some((_, error)) => root_cause(error),
                 None => "no address".into(),
             },
-            other => cause(other),
+            other => root_cause(other),
         }
     }
 
@@ -348,8 +348,8 @@ impl Driver {
             return;
         }
         let reason = match error {
-            ListenError::Transport(error) => cause(error),
-            other => cause(other),
+            ListenError::Transport(error) => root_cause(error),
+            other => root_cause(other),
         };
         self.shared.metrics.rejected();
         // Limit log lines by IP address, because the port changes with every attempt.

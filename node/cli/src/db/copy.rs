@@ -87,7 +87,7 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
             .await?;
     }
     let import = ImportArgs {
-        file: copy.0.clone(),
+        file: copy.0.to_path_buf(),
         from: 1,
         is_temporary: true,
         ..ImportArgs::default()

@@ -54,8 +54,8 @@ async fn write(client: &Client, kind: Kind, at: Option<Timestamp>, target: &Targ
     }
     drop(writer);
     let (dump, out) = PartialFile::create(target, "sql.part")?;
-    let database_path = copy.0.clone();
-    let dump_path = dump.0.clone();
+    let database_path = copy.0.to_path_buf();
+    let dump_path = dump.0.to_path_buf();
     let dump_task = tokio::task::spawn_blocking(move || as_sql(&database_path, out, &dump_path));
     let bytes = dump_task
         .await

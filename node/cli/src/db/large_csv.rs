@@ -47,7 +47,7 @@ pub(super) async fn write(
         own: false,
     };
     let (sender, mut receiver) = mpsc::channel::<Rows>(READ_AHEAD);
-    let file = copy.0.clone();
+    let file = copy.0.to_path_buf();
     let reading = blocking(move || {
         query_file(&file, &query, |rows| {
             sender.blocking_send(rows.clone()).is_ok()

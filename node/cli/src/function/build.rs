@@ -36,7 +36,6 @@ use self::process_group::ProcessGroup;
 use super::super::App;
 use super::super::error::{CliError, Result};
 use super::super::interrupt::Interrupt;
-use super::super::new_file::PartialFile;
 use super::super::output::{Output, seconds};
 use super::super::prompt::file_bytes;
 use super::project::{Project, WASM, check_wasm};
@@ -149,7 +148,9 @@ pub async fn build(
     out.progress(format_args!("Building {}...", absolute_dir.display()));
     // The file is next to the target, so that the rename is atomic. TinyGo requires the extension.
     let part_name = format!(".function-{}.part.wasm", std::process::id());
-    let PartialFile(part) = &PartialFile(project.dir.join(&part_name));
+    let part = tempfile::TempPath::try_from_path(project.dir.join(&part_name))
+        .map_err(CliError::file("cannot access", &project.dir))?;
+    let part: &Path = &part;
     let mut fresh = false;
     match tool {
         Tool::TinyGo(program) | Tool::Go(program) => {

@@ -18,6 +18,7 @@ use orama_proto::api::storage::{
 };
 use orama_proto::journal::UsedResource;
 use orama_proto::limits::{JSON_BODY_MAX_BYTES, KIB, MIB};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::parameters::USED;
 use super::parameters::backup::SNAPSHOT_AGE;
@@ -348,6 +349,8 @@ fn chunks(
     stream::iter(read).buffered(READ_AHEAD_CHUNKS)
 }
 
+const ENCODED_IN_FILE_NAMES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+
 /// Builds a `Content-Disposition` value for any file name (RFC 6266). It includes an ASCII `filename`, because some
 /// clients, such as curl, ignore `filename*`.
 fn disposition(disposition_type: &str, name: &str) -> String {
@@ -360,14 +363,7 @@ fn disposition(disposition_type: &str, name: &str) -> String {
         let plain: String = name.chars().map(plain).collect();
         text.push_str(&format!("; filename=\"{plain}\""));
         text.push_str("; filename*=UTF-8''");
-        for byte in name.bytes() {
-            match byte {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => {
-                    text.push(char::from(byte));
-                }
-                _ => text.push_str(&format!("%{byte:02X}")),
-            }
-        }
+        text.extend(utf8_percent_encode(name, ENCODED_IN_FILE_NAMES));
     }
     text
 }
