@@ -150,7 +150,11 @@ async fn become_member(
     tasks.spawn(core.pubsub.clone().run());
     tasks.spawn(core.live.clone().run());
     let is_joining = topology.cluster.is_none() && !is_only_voter;
-    wait_until_member(core, mesh, seed_search, cluster_id, is_joining).await
+    wait_until_member(core, mesh, seed_search, cluster_id, is_joining).await?;
+    if core.options.worker {
+        older_members::check_after_joining(&core.meta.topology(), mesh)?;
+    }
+    Ok(())
 }
 
 fn reject_foreign_seeds(

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use orama_mesh::{Mesh, Peer};
-use orama_proto::topology::{Member, Release};
+use orama_proto::topology::{Member, Release, Topology};
 use orama_proto::{NodeId, limits};
 
 use super::ClusterError;
@@ -36,10 +36,9 @@ pub(super) async fn check_before_resuming(core: &Core, mesh: &Mesh) -> Result<()
             .filter(|it| it.id != core.node)
             .collect();
         let lists_outdated = others.iter().any(|it| Release::is_too_old(&it.version));
-        let was_checked = topology.nodes.values().any(|it| checks(&it.version));
         let peers = mesh.peers();
         let running = Vec::from_iter(peers.iter().filter(|it| it.cluster == topology.cluster));
-        if !lists_outdated || was_checked || running.iter().any(|it| checks(&it.version)) {
+        if !lists_outdated || was_checked(&topology, &peers) {
             return Ok(());
         }
         for member in &others {
@@ -57,10 +56,7 @@ pub(super) async fn check_before_resuming(core: &Core, mesh: &Mesh) -> Result<()
             if !running.is_empty()
                 && let Some(member) = stopped.find(|it| Release::is_too_old(&it.version))
             {
-                return Err(ClusterError::StoppedOlderMember {
-                    name: member.name.clone(),
-                    version: member.version.clone(),
-                });
+                return Err(stopped_older_member(member));
             }
             let voters = core.meta_group.view().voters;
             let is_here = |node: &&NodeId| **node == core.node || met.contains(*node);
@@ -111,6 +107,26 @@ pub(super) async fn check_before_joining(
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     check_peers(mesh)
+}
+
+/// For a worker that has joined, and now knows of the nodes that it could not reach.
+pub(super) fn check_after_joining(topology: &Topology, mesh: &Mesh) -> Result<(), ClusterError> {
+    match topology
+        .all_nodes()
+        .find(|it| Release::is_too_old(&it.version))
+    {
+        Some(node) if !was_checked(topology, &mesh.peers()) => Err(stopped_older_member(node)),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a member has passed these checks, so that old nodes stay out. A worker proves nothing, because it joins before
+/// it knows all nodes.
+fn was_checked(topology: &Topology, peers: &[Peer]) -> bool {
+    let is_member =
+        |it: &&Peer| it.cluster == topology.cluster && topology.nodes.contains_key(&it.id);
+    topology.nodes.values().any(|it| checks(&it.version))
+        || peers.iter().filter(is_member).any(|it| checks(&it.version))
 }
 
 /// Runs a search for a cluster, and ends it if the seeds lead to a cluster that is too old.
@@ -177,5 +193,12 @@ fn older_member(peer: Peer) -> ClusterError {
     ClusterError::OlderMember {
         name: peer.name,
         version: peer.version,
+    }
+}
+
+fn stopped_older_member(node: &Member) -> ClusterError {
+    ClusterError::StoppedOlderMember {
+        name: node.name.clone(),
+        version: node.version.clone(),
     }
 }

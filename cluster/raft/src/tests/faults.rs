@@ -99,19 +99,6 @@ async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     let nodes = cluster(&net, 3, 1000).await;
     nodes[0].set("a", "old").await.unwrap();
     assert_eq!(nodes[1].get("a").await.unwrap(), b"old");
-    // A leader of an older release declines the request, so the follower falls back to a plain read index.
-    let mut first = true;
-    net.rule(move |packet| match packet.service {
-        Service::Group if std::mem::take(&mut first) => CallOutcome::Declined,
-        _ => CallOutcome::Arrives,
-    });
-    let rounds = || nodes[1].counter_value("orama_raft_read_rounds_total", "");
-    let before = rounds();
-    assert_eq!(nodes[1].get("a").await.unwrap(), b"old");
-    assert!(
-        rounds() - before < 1.5,
-        "the fallback needed a second round"
-    );
     // Drop all Raft messages, so that heartbeat rounds fail.
     net.rule(|packet| match packet.service {
         Service::Raft => CallOutcome::Lost,

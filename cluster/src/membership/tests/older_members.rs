@@ -122,6 +122,14 @@ async fn a_running_old_worker_stops_an_upgraded_member() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_old_member_stops_a_rolling_upgrade() {
     let (sites, mut nodes, _) = cluster_with_an_old_record().await;
+    let worker = TestNode::new("w");
+    let mut options = worker.options(&[&sites[0]], 0);
+    options.worker = true;
+    let refusal = worker.start(options).await.err();
+    assert!(
+        matches!(refusal, Some(ClusterError::StoppedOlderMember { .. })),
+        "{refusal:?}"
+    );
     nodes.pop().unwrap().shutdown().await;
     match sites[1].start(sites[1].options(&[], 0)).await {
         Err(ClusterError::StoppedOlderMember { name, .. }) => assert_eq!(name, sites[2].name),
