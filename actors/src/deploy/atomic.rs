@@ -219,7 +219,8 @@ impl Deployer {
     ) -> Result<MetaCommand, ApiError> {
         let wasm = self.read_blob(module).await?;
         let bytes = wasm.len() as u64;
-        self.store_module(wasm, Some(&mut function.spec)).await?;
+        self.store_module(wasm, Some((namespace, &mut function)))
+            .await?;
         self.new_version(namespace, principal, function, module, bytes)
             .await
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use orama_proto::asset_archive::{self, AssetArchive};
 use orama_proto::asset_rules;
 use orama_proto::command::{MetaCommand, MetaResponse};
-use orama_proto::function::{FunctionSpec, FunctionVersion};
+use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::WASM_MAX_BYTES;
 use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, NodeId, RequestId, boxed_future};
@@ -16,6 +16,10 @@ use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 use super::prepare::Preparation;
 use super::{Deploy, Deployer, FunctionSettings, Published};
 use crate::errors;
+
+const MODE_CHANGES: &str = "the deployed script has the mode from before 0.4. In this build, listing `env` includes \
+    secrets, and calls that are not awaited are dropped. Check the code against the changelog of 0.4.0, and then add \
+    `compatibility: workers` to function.yaml";
 
 /// The maximum number of concurrent deploys, each of a different namespace. A deploy holds a module in memory, and
 /// mostly waits for other nodes.
@@ -75,7 +79,9 @@ impl Deployer {
             function.spec.options = function.spec.options.with_assets(assets);
         }
         let wasm_bytes = wasm.len() as u64;
-        let module = self.store_module(wasm, Some(&mut function.spec)).await?;
+        let module = self
+            .store_module(wasm, Some((&namespace, &mut function)))
+            .await?;
         self.settle_site(&namespace, &mut function, module, None)
             .await?;
         let classes = self.plan_classes(&namespace, &principal, &function).await?;
@@ -100,11 +106,11 @@ impl Deployer {
             .into_single()
     }
 
-    /// Compiles a module and stores it on a quorum of the nodes. Adapts `spec` to it, and checks that they fit.
+    /// Compiles a module and stores it on a quorum of the nodes. Adapts a function to it, and checks that they fit.
     pub(super) async fn store_module(
         &self,
         wasm: Bytes,
-        mut spec: Option<&mut FunctionSpec>,
+        function: Option<(&Namespace, &mut FunctionSettings)>,
     ) -> Result<ContentId, ApiError> {
         let wasm_to_hash = wasm.clone();
         let cid = tokio::task::spawn_blocking(move || ContentId::of(&wasm_to_hash))
@@ -121,8 +127,15 @@ impl Deployer {
             .prepare(cid, wasm.clone())
             .await
             .map_err(errors::module_at_deploy)?;
-        if let Some(spec) = &mut spec {
+        if let Some((namespace, FunctionSettings { name, spec, .. })) = function {
+            let requested = spec.options.compatibility;
             spec.adapt_to_engine(module.engine_release());
+            let stable = self.meta.function(namespace, name, None);
+            if spec.options.compatibility != requested
+                && stable.is_some_and(|it| is_serial_script(&it))
+            {
+                return Err(ApiError::validation(MODE_CHANGES));
+            }
             module.check(spec).map_err(errors::module_at_deploy)?;
         }
         self.meta
@@ -320,6 +333,16 @@ pub(super) fn check_size(bytes: usize) -> Result<(), ApiError> {
             format!("the module has {bytes} bytes, the limit is {WASM_MAX_BYTES}"),
         )),
     }
+}
+
+/// Whether a version is a script that was built before 0.4 without `compatibility: workers`.
+fn is_serial_script(version: &FunctionVersion) -> bool {
+    let options = &version.spec.options;
+    let is_script = options
+        .origin
+        .as_ref()
+        .is_some_and(|it| it.engine.is_some());
+    is_script && options.compatibility != Compatibility::Workers
 }
 
 #[cfg(test)]

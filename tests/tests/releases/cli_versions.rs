@@ -1,6 +1,10 @@
 //! Real CLIs and nodes of different releases.
 
-use orama_tests::{LAST_RELEASE, Node, Orama, TOO_OLD_RELEASE, Tenant, older_release};
+use orama_proto::ErrorCode;
+use orama_tests::{
+    Deploy, LAST_RELEASE, Node, Orama, TOO_OLD_RELEASE, Tenant, guests, older_release,
+};
+use serde_json::json;
 
 const THIS_RELEASE: &str = env!("CARGO_PKG_VERSION");
 const CREATE: [&str; 3] = ["db", "exec", "CREATE TABLE notes(text)"];
@@ -71,4 +75,35 @@ async fn this_cli_only_maintains_a_node_of_the_last_release() {
     operator.ok(&["cluster", "status", "--wait"]).await;
     operator.ok(&["backup", "./backups"]).await;
     operator.ok(&["backup", "verify", "./backups"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release; `./check --full` runs it"]
+async fn a_script_changes_its_mode_only_when_its_owner_says_so() {
+    const LIST: &str =
+        "export default { fetch: (request, env) => Response.json(Object.keys(env)) }";
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    shop.set_secret("KEY", "hidden").await;
+    let lists_secret = async || {
+        shop.invoke("f", "")
+            .await
+            .expect(200)
+            .text()
+            .contains("KEY")
+    };
+    shop.deploy(Deploy::new("f", &guests::last_release_script(LIST)))
+        .await;
+    let rebuilt = guests::script(LIST);
+    let refused = shop.try_deploy(Deploy::new("f", &rebuilt)).await;
+    refused.expect_error(
+        ErrorCode::ValidationFailed,
+        &["add `compatibility: workers`"],
+    );
+    assert!(!lists_secret().await);
+
+    shop.deploy(Deploy::new("f", &rebuilt).metadata("compatibility", json!("workers")))
+        .await;
+    assert!(lists_secret().await);
+    shop.deploy(Deploy::new("f", &rebuilt)).await;
 }
