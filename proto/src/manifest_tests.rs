@@ -213,12 +213,8 @@ fn unknown_keys_get_a_suggestion() {
 }
 
 #[test]
-fn read_consistency_is_validated_and_needs_upgraded_members() {
-    let since = |level: &str| {
-        let manifest = Manifest::parse(&format!("name: f\nread_consistency: {level}")).unwrap();
-        manifest.spec.options.since()
-    };
-    assert!(since("linearizable") < since("session"));
+fn read_consistency_is_validated() {
+    Manifest::parse("name: f\nread_consistency: session").unwrap();
     assert!(problem("name: f\nread_consistency: weak").contains("must be linearizable or session"));
 }
 

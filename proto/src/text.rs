@@ -50,12 +50,11 @@ pub fn decode_as<'a>(
     }
 }
 
-/// UTF-16 has a NUL beside every line end, and in a first character that is ASCII. A NUL elsewhere may be data.
+/// UTF-16 has a NUL in a first character that is ASCII, and beside its first line end. A NUL elsewhere may be data.
 fn is_unmarked_utf16(bytes: &[u8]) -> bool {
-    let is_line_end = |pair: &[u8]| matches!(pair, [0, b'\n' | b'\r'] | [b'\n' | b'\r', 0]);
-    Encoding::for_bom(bytes).is_none()
-        && bytes.contains(&0)
-        && (bytes.iter().take(2).any(|byte| *byte == 0) || bytes.chunks(2).any(is_line_end))
+    let is_line_end = |pair: &&[u8]| pair.contains(&b'\n') || pair.contains(&b'\r');
+    let telling = [bytes.chunks(2).next(), bytes.chunks(2).find(is_line_end)];
+    Encoding::for_bom(bytes).is_none() && telling.iter().flatten().any(|pair| pair.contains(&0))
 }
 
 /// Decodes bytes without copying them if they are UTF-8 without a mark.
@@ -116,7 +115,9 @@ mod tests {
                 assert_eq!(decode_as(&bytes, encoding).unwrap(), text);
             }
         }
-        assert_eq!(decode(b"id\na\0b\n").unwrap(), "id\na\0b\n");
+        for text in ["id\na\0b\n", "id,note\r\n2,\0\r\n22,\0\r\n"] {
+            assert_eq!(decode(text.as_bytes()).unwrap(), text);
+        }
     }
 
     #[test]

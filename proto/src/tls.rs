@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use crate::text::{self, DecodeError};
 
 /// Part of the first and of the last line of a certificate, also with a label such as `TRUSTED CERTIFICATE`.
-const BOUNDARY: &str = "CERTIFICATE-";
+const BOUNDARY: &str = "CERTIFICATE--";
 
 /// The only provider in the binary.
 #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
@@ -90,6 +90,12 @@ mod tests {
             assert_eq!(certificates(&file).unwrap().len(), 2, "{encoding}");
         }
         assert_eq!(certificates(key.as_bytes()), Err(PemError::Empty));
+    }
+
+    #[test]
+    fn the_names_that_openssl_prints_between_blocks_are_ignored() {
+        let file = format!("issuer=CN = CORP-CERTIFICATE-AUTHORITY\n{BLOCK}");
+        assert_eq!(certificates(file.as_bytes()).unwrap().len(), 1);
     }
 
     #[test]

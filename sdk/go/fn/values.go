@@ -160,7 +160,7 @@ func scan(into scanner, value any) error {
 		if err != nil {
 			return err
 		}
-		// The method may have been written for the base64 text that it gets from older nodes.
+		// The method may have been written for the base64 text that a string gets.
 		if attempts.accepts(bytes) || attempts.accepts(string(value)) {
 			return nil
 		}

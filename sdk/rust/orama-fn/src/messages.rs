@@ -126,8 +126,7 @@ fn message_bytes(event_id: &str, base64: Option<&str>, text: Option<&str>) -> Op
         (None, Some(text)) => Some(text.into()),
         (None, None) => ENVELOPE.with_borrow(|envelope| {
             let envelope = envelope.as_ref().filter(|it| has_id(it, event_id))?;
-            let bytes = take_if_found("event", call!(message_bytes(envelope))).ok()?;
-            Some(bytes.unwrap_or_default())
+            take_if_found("event", call!(message_bytes(envelope))).ok()?
         }),
     }
 }
