@@ -57,7 +57,7 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<()> {
 async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<()> {
     let target = app.target()?;
     let url = target.key();
-    let client = target.client(Some(token.clone()))?;
+    let client = target.client(Some(token.clone()))?.for_maintenance();
     let response = client.get(&["auth", "whoami"], &[]).await?;
     let identity: WhoAmI = response.parse()?;
     if !identity.authenticated {

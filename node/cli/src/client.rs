@@ -295,18 +295,15 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> Result<RequestBuilder> {
-        let request = self.anonymous_request(method, self.endpoint(path, query)?);
+        let request = self
+            .http
+            .request(method, self.endpoint(path, query)?)
+            .header(USER_AGENT, self.version.user_agent())
+            .timeout(CALL_TIMEOUT);
         Ok(match &self.token {
             Some(token) => request.bearer_auth(token.as_str()),
             None => request,
         })
-    }
-
-    fn anonymous_request(&self, method: Method, url: Url) -> RequestBuilder {
-        self.http
-            .request(method, url)
-            .header(USER_AGENT, self.version.user_agent())
-            .timeout(CALL_TIMEOUT)
     }
 
     /// Sends a request and returns its response without reading the body, for connections that stay open.

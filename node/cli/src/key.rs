@@ -139,7 +139,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_premature_rotation_says_which_master_key_wraps() {
-        let status = r#"{"active":"old","wrapped_by":{"old":2},"rewrapped":0}"#;
+        let status =
+            r#"{"active":"old","wrapped_by":{"old":2},"rewrapped":0,"unfinished_rotations":[]}"#;
         let outcome = run_mocked(&["key", "rotate-master"], vec![(200, status)]).await;
         outcome.result.unwrap();
         for words in [

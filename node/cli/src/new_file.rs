@@ -1,7 +1,7 @@
 //! Atomic file writes: a file is either complete or absent, even if the command is interrupted.
 
 use std::fs::{self, File, Permissions};
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -108,10 +108,11 @@ impl PartialFile {
         Ok((Self(path), file))
     }
 
-    /// Renames the file to its final name.
+    /// Syncs the file, and renames it to its final name.
     pub fn publish(self, target: &Target) -> Result<()> {
         let file = &target.file;
         let rename = || {
+            File::open(&self.0)?.sync_all()?;
             if target.force {
                 // The new file keeps the permissions of the old one.
                 match fs::metadata(file) {
@@ -128,13 +129,6 @@ impl PartialFile {
         };
         rename().map_err(CliError::file("cannot write", file))
     }
-}
-
-/// Syncs a file to disk.
-pub fn sync_file(mut file: File, name: &Path) -> Result<()> {
-    file.flush()
-        .and_then(|()| file.sync_all())
-        .map_err(CliError::file("cannot write", name))
 }
 
 #[cfg(test)]

@@ -137,7 +137,7 @@ impl ServerState {
         if request.is_empty() {
             return;
         }
-        if request.contains("/v1/version ") && !request.contains("authorization:") {
+        if request.contains("/v1/version ") {
             self.version_checks.fetch_add(1, Ordering::Relaxed);
             return write_version(socket, self.version).await;
         }

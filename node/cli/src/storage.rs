@@ -19,7 +19,7 @@ use super::App;
 use super::error::{CliError, Result};
 use super::interrupt::Interrupt;
 use super::logs::warn_of_silent_nodes;
-use super::new_file::{PartialFile, Target, sync_file};
+use super::new_file::{PartialFile, Target};
 use super::output::{last_used, short_time};
 use super::signing;
 use super::table::Table;
@@ -219,7 +219,6 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<()> {
         let bytes = client
             .download(&path, &[], &mut to, &part.0, TRANSFER_TIMEOUT)
             .await?;
-        sync_file(to, &part.0)?;
         part.publish(&target)?;
         Ok::<u64, CliError>(bytes)
     };

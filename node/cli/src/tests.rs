@@ -219,7 +219,8 @@ async fn a_login_is_stored_only_when_the_gateway_accepts_it() {
 #[tokio::test]
 async fn admin_commands_use_the_admin_token() {
     let created = r#"{"namespace":"team-a","api_key":"ak_x:team-a"}"#;
-    let keys = r#"{"keys":[{"id":"k1","label":"ci","created_at":"2026-01-02T03:04:05Z","expires_at":"2026-01-03T00:00:00Z"}],"count":1}"#;
+    let keys = r#"{"keys":[{"id":"k1","label":"ci","created_at":"2026-01-02T03:04:05Z","expires_at":"2026-01-03T00:00:00Z",
+        "manages_keys":false}],"count":1,"last_used_incomplete":false}"#;
     let server = ScriptedGateway::start(vec![(201, created.into()), (200, keys.into())]).await;
     let outcome = run(&server.url, &["namespace", "create", "team-a"]).await;
     outcome.result.unwrap();

@@ -56,7 +56,6 @@ pub async fn run(
         let (partial, mut writer) = PartialFile::create(&target, "part")?;
         File::open(database.path())
             .and_then(|mut reader| std::io::copy(&mut reader, &mut writer))
-            .and_then(|_| writer.sync_all())
             .map_err(CliError::file("cannot write", file))?;
         partial.publish(&target).map(|()| bytes)
     };

@@ -26,7 +26,7 @@ impl Client {
     }
 
     async fn check_version(&self) -> Result<String> {
-        let request = self.anonymous_request(Method::GET, self.endpoint(&["version"], &[])?);
+        let request = self.build_request(Method::GET, &["version"], &[])?;
         let node: Version = self.send_unchecked(request).await?.parse()?;
         match self.version.check(&node.version) {
             // The same error as from a node that checks, so that commands know that nothing has changed.

@@ -78,26 +78,25 @@ async fn leave(
         }
         Err(error) => return Err(error),
     };
-    // A node of another version may respond without an id.
-    if let Ok(parsed) = response.parse::<LeaveResponse>() {
-        for data in &parsed.lacking {
-            app.out.progress(format_args!(
-                "Warning: {node} lacks {data}, and cannot hand it over."
-            ));
-        }
-        for data in &parsed.lost {
-            app.out.progress(format_args!(
-                "Warning: no other reachable member has {data}."
-            ));
-        }
-        if !parsed.shortened_histories.is_empty() {
-            app.out.progress(format_args!(
-                "Warning: without {node}, the point-in-time history of {} may become shorter.",
-                parsed.shortened_histories.join(", ")
-            ));
-        }
-        watch.record_response(parsed);
+    let parsed: LeaveResponse = response.parse()?;
+    for data in &parsed.lacking {
+        app.out.progress(format_args!(
+            "Warning: {node} lacks {data}, and cannot hand it over."
+        ));
     }
+    for data in &parsed.lost {
+        app.out.progress(format_args!(
+            "Warning: no other reachable member has {data}."
+        ));
+    }
+    if !parsed.shortened_histories.is_empty() {
+        app.out.progress(format_args!(
+            "Warning: without {node}, the point-in-time history of {} may become shorter.",
+            parsed.shortened_histories.join(", ")
+        ));
+    }
+    watch.is_gateway = parsed.id == parsed.answered_by;
+    watch.id = Some(parsed.id);
     // 202 means that the removal is still in progress, so poll until it finishes.
     if response.accepted() {
         let began = Instant::now();
@@ -188,15 +187,6 @@ impl<'a> Watch<'a> {
             last_line: String::new(),
             unresponsive_since: None,
         }
-    }
-
-    /// Records the server's response.
-    fn record_response(&mut self, parsed: LeaveResponse) {
-        if parsed.id.is_empty() {
-            return;
-        }
-        self.is_gateway = parsed.id == parsed.answered_by;
-        self.id = Some(parsed.id);
     }
 
     /// Checks whether the node is still a member.

@@ -124,12 +124,6 @@ async fn leave_succeeds_if_the_leaving_gateway_stops() {
     run_leave("n2", (202, from_leaving_node), vec![])
         .await
         .unwrap();
-    // If the response has no id, the cluster status identifies the node.
-    let leaving_status = status("n2", &[("bbbb000000000000", "n2")]);
-    let without_id = (202, r#"{"message":"is leaving"}"#.to_owned());
-    run_leave("n2", without_id, vec![json(&leaving_status)])
-        .await
-        .unwrap();
 }
 
 #[tokio::test]

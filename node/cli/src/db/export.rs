@@ -15,7 +15,7 @@ use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
-use crate::new_file::{PartialFile, Target, sync_file};
+use crate::new_file::{PartialFile, Target};
 
 /// The timeout of the whole download.
 pub(super) const EXPORT_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -48,7 +48,6 @@ async fn write(client: &Client, kind: Kind, at: Option<Timestamp>, target: &Targ
     let (copy, mut writer) = PartialFile::create(target, "part")?;
     let received = history::download(client, at, &mut writer, &copy.0).await?;
     if kind == Kind::Database {
-        sync_file(writer, &copy.0)?;
         copy.publish(target)?;
         return Ok(received);
     }
@@ -96,7 +95,6 @@ fn as_sql(database_path: &Path, dump_file: File, dump_path: &Path) -> Result<u64
         .into_inner()
         .map_err(|e| CliError::file("cannot write", dump_path)(e.into_error()))?;
     let bytes = file.metadata().map(|meta| meta.len()).unwrap_or(0);
-    sync_file(file, dump_path)?;
     Ok(bytes)
 }
 

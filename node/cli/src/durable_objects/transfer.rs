@@ -9,7 +9,7 @@ use super::ObjectArgs;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
-use crate::new_file::{PartialFile, Target, sync_file};
+use crate::new_file::{PartialFile, Target};
 use crate::output::printable;
 use crate::storage::{TRANSFER_TIMEOUT, streamed_body};
 use crate::{App, prompt};
@@ -73,7 +73,6 @@ async fn download(client: &Client, args: &ExportArgs, target: &Target) -> Result
         }
         error
     })?;
-    sync_file(writer, &partial.0)?;
     partial.publish(target)?;
     Ok(bytes)
 }

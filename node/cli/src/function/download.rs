@@ -15,7 +15,7 @@ use super::project::WASM;
 use super::static_assets::{PUBLIC, unpack};
 use crate::App;
 use crate::error::{CliError, Result};
-use crate::new_file::{PartialFile, Target, sync_file};
+use crate::new_file::{PartialFile, Target};
 
 pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<()> {
     let name = parse_versioned_name(name)?;
@@ -47,7 +47,6 @@ pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<()> 
     let bytes = client
         .download(&path, &[], &mut file, &wasm, DEPLOY_TIMEOUT)
         .await?;
-    sync_file(file, &wasm)?;
     part.publish(&wasm_target)?;
     let json = json!({"dir": dir, "version": function.version, "bytes": bytes});
     let text = format!(
@@ -66,7 +65,6 @@ fn write(target: &Target, name: &Path, bytes: &[u8]) -> Result<()> {
     let (part, mut file) = PartialFile::create(target, "part")?;
     file.write_all(bytes)
         .map_err(CliError::file("cannot write", name))?;
-    sync_file(file, name)?;
     part.publish(target)
 }
 

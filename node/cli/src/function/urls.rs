@@ -52,12 +52,7 @@ fn site_note(function: &FunctionInfo) -> Option<String> {
         return None;
     }
     let namespace = &function.namespace;
-    let Some(urls) = &function.urls else {
-        return Some(format!(
-            "ns-{namespace}.DOMAIN if the nodes have --base-domain DOMAIN; this gateway does not report it"
-        ));
-    };
-    match urls.site.as_deref() {
+    match of_site(function) {
         None => Some(
             "not served by this function, which is disabled or was deployed before another site"
                 .into(),
@@ -96,7 +91,6 @@ mod tests {
             (json!({"is_public": false}), "/f/invoke (needs an API key"),
             (json!({"ws_persistent": true}), "/f/ws?namespace=shop"),
             (json!({"is_internal": true}), "none;"),
-            (json!({"site": true}), "does not report it"),
             (json!({"site": true, "urls": {}}), "another site"),
             (json!({"site": true, "urls": {"site": []}}), "no host name"),
             (

@@ -85,6 +85,8 @@ mod tests {
                 "functions": 0,
                 "secrets": 0,
                 "api_keys": 1,
+                "state": "active",
+                "suspended": false,
             })
         };
         let list: Vec<_> = names.iter().map(info).collect();
@@ -114,6 +116,7 @@ mod tests {
         let status = json!({
             "active": "k1",
             "wrapped_by": { "k1": 2 },
+            "rewrapped": 0,
             "oldest_data_key_at": "2026-01-31T09:00:00Z",
             "unfinished_rotations": ["shop"],
         })

@@ -24,6 +24,7 @@ fn cluster(second: &str) -> String {
              "voters": ["aaaaaaaaaaaaaaaa"], "learners": ["bbbbbbbbbbbbbbbb"]},
         ],
         "silent": [],
+        "network": orama_proto::api::NetworkProblems::default(),
     })
     .to_string()
 }
@@ -126,6 +127,13 @@ async fn wait_times_out() {
     assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::Auth));
 }
 
+fn leaving(gone: bool) -> String {
+    let body = serde_json::json!({
+        "message": "is leaving", "id": "bbbbbbbbbbbbbbbb", "gone": gone, "answered_by": "aaaaaaaaaaaaaaaa",
+    });
+    body.to_string()
+}
+
 #[tokio::test]
 async fn operations_on_the_cluster_name_node_and_group() {
     let message = |text: &str| (200, format!(r#"{{"message":"{text}"}}"#));
@@ -133,7 +141,7 @@ async fn operations_on_the_cluster_name_node_and_group() {
         message("draining"),
         message("active"),
         message("n2 leads"),
-        message("left"),
+        (200, leaving(true)),
     ])
     .await;
     let outcome = run(&server.url, &["cluster", "drain", "n2"]).await;
@@ -164,7 +172,7 @@ async fn leave_polls_until_the_node_is_removed() {
     // Another node has taken over the name, so the command must track the id.
     let replaced = cluster("active").replace("bbbbbbbbbbbbbbbb", "cccccccccccccccc");
     let server = ScriptedGateway::start(vec![
-        (202, r#"{"message":"is leaving"}"#.into()),
+        (202, leaving(false)),
         (200, cluster("leaving")),
         (200, replaced),
     ])
