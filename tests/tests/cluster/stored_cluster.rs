@@ -2,6 +2,7 @@
 //!
 //! They hold snapshots and later log entries. `n1` and `n2` were killed, and `n3` had shut down before the last writes.
 
+mod early;
 mod release_0_3_12;
 mod release_0_3_15;
 mod release_0_3_23;
