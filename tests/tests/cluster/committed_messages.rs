@@ -18,6 +18,39 @@ export default {
   },
 };"#;
 
+/// Commits and publishes messages until it is cancelled, which a disconnect does not do to a script. A message is the
+/// input's first byte and a counter in the letters a to p, such as `xaaaaab`.
+fn endless_sender() -> Vec<u8> {
+    let ops = r#"{"ops":[{"kind":"exec","sql":"INSERT INTO sent VALUES ('#######')"}]}"#;
+    let message = 64 + ops.find('#').unwrap();
+    let length = ops.len();
+    guests::wat(&format!(
+        r#"(module
+        (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
+        (import "env" "exec_and_publish" (func $publish (param i32 i32 i32 i32 i32 i32) (result i64)))
+        (memory (export "memory") 1)
+        (data (i32.const 32) "chat")
+        (data (i32.const 64) {ops:?})
+        (func (export "orama_alloc") (param i32) (result i32) (i32.const 1024))
+        (func (export "_start") (local $count i32) (local $digit i32)
+            (i32.store (i32.const 0) (i32.const {message}))
+            (i32.store (i32.const 4) (i32.const 1))
+            (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
+            (loop $messages
+                (local.set $digit (i32.const 0))
+                (loop $digits
+                    (i32.store8 offset={message} (i32.sub (i32.const 6) (local.get $digit))
+                        (i32.add (i32.const 97) (i32.and (i32.const 15)
+                            (i32.shr_u (local.get $count) (i32.mul (local.get $digit) (i32.const 4))))))
+                    (local.set $digit (i32.add (local.get $digit) (i32.const 1)))
+                    (br_if $digits (i32.lt_u (local.get $digit) (i32.const 6))))
+                (drop (call $publish (i32.const 64) (i32.const {length}) (i32.const 32) (i32.const 4)
+                    (i32.const {message}) (i32.const 7)))
+                (local.set $count (i32.add (local.get $count) (i32.const 1)))
+                (br $messages))))"#
+    ))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sender_who_hangs_up_loses_no_message_and_only_a_crash_is_a_gap() {
     let mut cluster = Cluster::start(3, Options::default()).await;
@@ -33,6 +66,7 @@ async fn a_sender_who_hangs_up_loses_no_message_and_only_a_crash_is_a_gap() {
     owner
         .deploy(Deploy::new("chat", &guests::script(CHAT)).metadata("ws_events", json!(true)))
         .await;
+    owner.deploy(Deploy::new("send", &endless_sender())).await;
     let mut listener = Socket::open(&owner, "chat").await;
     assert_eq!(listener.exchange("?").await, "ready");
 
@@ -41,14 +75,14 @@ async fn a_sender_who_hangs_up_loses_no_message_and_only_a_crash_is_a_gap() {
     let mut rng = Rng::new(seed());
     for name in 'a'..='t' {
         let listening = async {
-            while !received.contains(&format!("{name}0")) {
+            while !received.contains(&format!("{name}aaaaaa")) {
                 assert!(received.insert(listener.next().await.unwrap()));
             }
             // This varies the moment of the hang-up.
             tokio::time::sleep(Duration::from_micros(rng.below(5_000))).await;
         };
         tokio::select! {
-            reply = sender.invoke("chat", name.to_string()) => panic!("{reply:?}"),
+            reply = sender.invoke("send", name.to_string()) => panic!("{reply:?}"),
             () = listening => {}
         }
     }

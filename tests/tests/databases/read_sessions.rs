@@ -159,7 +159,7 @@ async fn other_io_restarts_the_session(cluster: &Cluster, tenant: &Tenant) {
     let mut id = 0;
     let workflow = async || {
         id += 1;
-        let path = format!("/v1/functions/workers/runs?id=run-{id}");
+        let path = format!("/v1/functions/reused/runs?id=run-{id}");
         if tenant.json(Method::POST, &path, &json!("rr")).await.status != 503 {
             let path = format!("/v1/runs/run-{id}");
             until(async || tenant.get(&path).await.json()["run"]["ended_at"].is_string()).await;

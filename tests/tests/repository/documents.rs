@@ -221,6 +221,19 @@ fn calls(code: &str) -> Vec<Vec<&str>> {
     found
 }
 
+/// Whether the changelog names a flag or a setting that a release has removed.
+fn is_removed(document: &str, name: &str) -> bool {
+    const REMOVED: [&str; 6] = [
+        "--in-parts",
+        "--keys",
+        "--lives",
+        "--lose",
+        "--workers",
+        "ORAMA_WORKERS",
+    ];
+    document == "CHANGELOG.md" && REMOVED.contains(&name)
+}
+
 #[test]
 fn documented_commands_and_flags_exist() {
     let known = CommandTree::from_help(&mut Vec::new());
@@ -241,7 +254,7 @@ fn documented_commands_and_flags_exist() {
             if code.starts_with("--") {
                 let unknown = flags(&code)
                     .into_iter()
-                    .find(|flag| !known_flags.contains(flag));
+                    .find(|flag| !known_flags.contains(flag) && !is_removed(&name, flag));
                 problems.extend(unknown.map(|flag| format!("{name}: {flag}")));
             }
         }
@@ -264,7 +277,7 @@ fn documented_settings_exist() {
             let is_build_or_test =
                 word.starts_with("ORAMA_BUILD_") || TEST_SETTINGS.contains(&word);
             assert!(
-                is_build_or_test || known.contains(setting),
+                is_build_or_test || known.contains(setting) || is_removed(&name, word),
                 "{name}: {word}"
             );
             checked += 1;

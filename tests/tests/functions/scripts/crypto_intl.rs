@@ -18,7 +18,7 @@ pub async fn crypto_and_intl_work_at_the_top_level_and_report_limits(tenant: &Te
         ("rounds", "is 2147483648, the limit is 3000000"),
         ("nodeRounds", "the limit is 3000000"),
         ("memory", "OperationError: scrypt's memory"),
-        ("md5", "NotSupportedError"),
+        ("md5", "[object ArrayBuffer]"),
         ("oaep", "NotSupportedError"),
         ("rsa", "NotSupportedError: Generating RSA keys"),
         ("p521", "NotSupportedError"),
