@@ -52,7 +52,7 @@ pub fn decode_as<'a>(
 
 /// UTF-16 has a NUL in a first character that is ASCII, and beside its first line end. A NUL elsewhere may be data.
 fn is_unmarked_utf16(bytes: &[u8]) -> bool {
-    let is_line_end = |pair: &&[u8]| pair.contains(&b'\n') || pair.contains(&b'\r');
+    let is_line_end = |pair: &&[u8]| pair.contains(&b'\n');
     let telling = [bytes.chunks(2).next(), bytes.chunks(2).find(is_line_end)];
     Encoding::for_bom(bytes).is_none() && telling.iter().flatten().any(|pair| pair.contains(&0))
 }

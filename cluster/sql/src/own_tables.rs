@@ -360,9 +360,8 @@ pub fn rules_for(sql: &str) -> SqlRules {
         SqlRules::Search
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {
         SqlRules::CallUsage
-    } else if sql.contains("_orama_event_counts") {
-        SqlRules::EventCounts
-    } else if sql.contains(platform_sql!(INTO_EVENTS))
+    } else if sql.contains("_orama_event_counts")
+        || sql.contains(platform_sql!(INTO_EVENTS))
         || sql.contains(platform_sql!(INTO_DEAD_LETTERS))
     {
         SqlRules::EventCounts

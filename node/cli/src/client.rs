@@ -3,6 +3,7 @@
 
 mod version_check;
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +16,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::net::TcpStream;
-use tokio::sync::OnceCell;
 
 use super::environments::normalized_url;
 use super::error::{ApiFailure, CliError, ConnectionFault, Result};
@@ -76,7 +76,7 @@ pub struct Client {
     token: Option<Token>,
     version: CliVersion<'static>,
     /// Set once the gateway's version has passed the check.
-    node_version: OnceCell<String>,
+    node_version: OnceLock<String>,
 }
 
 impl Client {
@@ -113,7 +113,7 @@ impl Client {
                 version: env!("CARGO_PKG_VERSION"),
                 is_maintenance: false,
             },
-            node_version: OnceCell::new(),
+            node_version: OnceLock::new(),
         })
     }
 

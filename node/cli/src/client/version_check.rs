@@ -16,13 +16,14 @@ impl Client {
         self
     }
 
-    /// The gateway's version. It is requested and checked once.
+    /// The gateway's version. It is requested until it has passed the check.
     pub async fn node_version(&self) -> Result<&str> {
-        // Boxed, so that the future of every request stays small.
-        let version = self
-            .node_version
-            .get_or_try_init(|| Box::pin(self.check_version()));
-        Ok(version.await?)
+        if let Some(version) = self.node_version.get() {
+            return Ok(version);
+        }
+        // Requests do not wait for each other's check, whose caller may not poll it. The box keeps their futures small.
+        let version = Box::pin(self.check_version()).await?;
+        Ok(self.node_version.get_or_init(|| version))
     }
 
     async fn check_version(&self) -> Result<String> {

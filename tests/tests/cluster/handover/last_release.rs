@@ -33,9 +33,6 @@ async fn an_older_member_leaves_newer_members_all_of_its_data() {
         faults.fail(cluster.node(new), Area::Blobs);
         cluster.start_node(new).await;
     }
-    cluster.converged(THREE_NODES).await;
-    // The leader of the metadata decides when a member has left.
-    cluster.make_leader(1, 0, 1).await;
 
     cluster.begin_leave(1, 0);
     let reason = "to rebuild the database of shop";

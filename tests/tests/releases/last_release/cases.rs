@@ -102,7 +102,16 @@ impl Case {
     }
 
     /// Whether the client must get an error, unless that depends on the caller and the language.
-    pub(super) fn must_fail(&self) -> Option<bool> {
+    pub(super) fn must_fail(&self, caller: Caller) -> Option<bool> {
+        // A page of another origin may not read a site's response through a frame.
+        let is_foreign = matches!(
+            self.headers,
+            Headers::ForeignOrigin | Headers::ForeignOriginWithCookie
+        );
+        let is_site_frame = self.function == Function::Site && self.action == Action::SendFrame;
+        if is_foreign && is_site_frame && caller != Caller::Key {
+            return Some(true);
+        }
         match (self.action, self.command) {
             (Action::PostAsync | Action::SendFrame, "not-found") => None,
             (Action::ConnectRejected, _) | (_, "not-found" | "reject" | "fail" | "leave") => {

@@ -91,7 +91,7 @@ impl Observation {
         if self.moments != expected {
             return Err(format!("the program reported {:?}", self.moments));
         }
-        if case.must_fail() == Some(!self.has_failed()) {
+        if case.must_fail(caller) == Some(!self.has_failed()) {
             return Err(format!("the client got the wrong outcome: {self}"));
         }
         // Topics, schedules and objects run without a caller, but a command runs as its sender.

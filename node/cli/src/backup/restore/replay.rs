@@ -56,7 +56,7 @@ fn read_batches(file: &Path, sender: &mpsc::Sender<Vec<SqlOp>>) -> Result<(), Du
     let mut batch_bytes = 0;
     Dump::open(file)?.each(|statement: DumpStatement| -> Result<(), DumpError> {
         let op = statement.into_op();
-        let bytes = op.sql.len() + size(&op.args);
+        let bytes = op.sql.len() + op.args.iter().map(SqlValue::log_bytes).sum::<usize>();
         if batch.len() == SQL_TRANSACTION_OPS_MAX || batch_bytes + bytes > BATCH_BYTES {
             flush(std::mem::take(&mut batch))?;
             batch_bytes = 0;
@@ -66,9 +66,4 @@ fn read_batches(file: &Path, sender: &mpsc::Sender<Vec<SqlOp>>) -> Result<(), Du
         Ok(())
     })?;
     flush(batch)
-}
-
-/// An upper bound on the size of these values in a log entry.
-fn size(values: &[SqlValue]) -> usize {
-    values.iter().map(SqlValue::log_bytes).sum()
 }
