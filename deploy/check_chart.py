@@ -803,7 +803,7 @@ def upgrades() -> None:
         "volumeClaimTemplates": [claim],
     }
     check(fixed(render()) == released, f"the API server would reject an upgrade: {fixed(render())}")
-    changed = render("replicas=3", "image.tag=next", "settings.workers=3", "cluster.dataGroups=8", "service.port=80")
+    changed = render("replicas=3", "image.tag=next", "settings.http_threads=3", "cluster.dataGroups=8", "service.port=80")
     check(fixed(changed) == released, "the API server would reject changed settings")
 
     with cluster_with({}, claims=[claim]) as cluster:
