@@ -305,6 +305,7 @@ pub struct InvokeText {
 
 /// The body of `PUT /v1/functions/secrets`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct SetSecretRequest {
     /// The secret's name.
     #[serde(default)]

@@ -15,7 +15,7 @@ pub const WORKER: &str = "_worker.js";
 
 /// How requests are routed between the static assets and the function of a Wrangler project.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub struct AssetRouting {
     pub html_handling: HtmlHandling,
     pub not_found_handling: NotFoundHandling,

@@ -412,6 +412,11 @@ pub fn nearest<'a>(word: &str, allowed: &[&'a str]) -> Option<&'a str> {
         .map(|(_, candidate)| candidate)
 }
 
+/// The end of an error message that suggests the [`nearest`] word, or nothing.
+pub fn did_you_mean(word: &str, allowed: &[&str]) -> String {
+    nearest(word, allowed).map_or_else(String::new, |it| format!(" (did you mean {it:?}?)"))
+}
+
 #[cfg(test)]
 #[path = "manifest_tests.rs"]
 mod tests;

@@ -14,7 +14,6 @@ use futures::{Stream, StreamExt};
 use orama_actors::invoke::{Bodies, Share};
 use orama_proto::limits::KIB;
 use orama_proto::{ApiError, ErrorCode};
-use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::headers::CONTENT_ENCODING;
@@ -318,38 +317,9 @@ pub(crate) fn reject_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
     }
 }
 
-/// Parses JSON strictly. Errors name the field.
-pub(crate) fn parse_json<'de, T: Deserialize<'de>>(
-    body_name: &str,
-    body: &'de [u8],
-) -> Result<T, ApiError> {
-    let invalid =
-        |problem: String| ApiError::validation(format!("Invalid {body_name} JSON: {problem}"));
-    if body.iter().all(u8::is_ascii_whitespace) {
-        return Err(invalid("the body is empty".into()));
-    }
-    // Rejects arrays, because serde would assign their elements to the fields in declaration order.
-    if body.iter().find(|b| !b.is_ascii_whitespace()) == Some(&b'[') {
-        return Err(invalid("an object is expected, not a list".into()));
-    }
-    let mut reader = serde_json::Deserializer::from_slice(body);
-    let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
-        let path = error.path().to_string();
-        let problem: String = error.into_inner().to_string().chars().take(300).collect();
-        if path == "." {
-            invalid(problem)
-        } else {
-            invalid(format!("{path}: {problem}"))
-        }
-    })?;
-    reader.end().map_err(|error| invalid(error.to_string()))?;
-    Ok(value)
-}
-
 #[cfg(test)]
 mod tests {
     use futures::stream;
-    use orama_proto::api::{CreateTokenRequest, DeployMetadata};
     use prometheus::Registry;
 
     use super::*;
@@ -440,22 +410,5 @@ mod tests {
             let rejection = read(None, parts, 40 * KIB).await.map(|_| ());
             assert_eq!(rejection.unwrap_err().code, ErrorCode::PayloadTooLarge);
         }
-    }
-
-    #[test]
-    fn json_errors_name_the_field() {
-        let problem = |body: &str| {
-            parse_json::<DeployMetadata>("metadata", body.as_bytes())
-                .map(|_| ())
-                .unwrap_err()
-                .message
-        };
-        assert!(problem(r#"{"memory_limit_mb":"64MB"}"#).contains("memory_limit_mb: invalid type"));
-        assert!(problem(r#"{"env_vars":{"A":1}}"#).contains("env_vars.A"));
-        assert!(problem(r#"{"nme":"x"}"#).contains("nme"));
-        assert!(problem("{} x").contains("trailing"));
-        assert!(problem(" ").contains("empty"));
-        let token = parse_json::<CreateTokenRequest>("token", b"{}").unwrap_err();
-        assert!(token.message.contains("subject"));
     }
 }

@@ -17,6 +17,7 @@ mod deploy;
 mod download;
 mod headers;
 pub mod health;
+mod json_body;
 mod metrics;
 mod multipart;
 mod path;

@@ -41,10 +41,10 @@ pub(crate) struct Route {
     pub(crate) audit: Audit,
     pub(crate) limit_class: LimitClass,
     pub(crate) kind: RouteKind,
-    /// See [`RouteBuilder::destructive`].
-    pub(crate) is_destructive: bool,
     /// See [`RouteBuilder::strict`].
     is_strict: bool,
+    /// See [`RouteBuilder::link`].
+    is_link: bool,
     /// The base of the OpenAPI operation id. Aliases share it.
     pub(crate) operation: &'static str,
     pub(crate) handler: Handler,
@@ -60,6 +60,11 @@ pub(crate) struct Route {
 impl Route {
     pub(crate) fn takes_body(&self) -> bool {
         self.body.is_some()
+    }
+
+    /// Whether its query and body belong to a function, or to whoever shares the link.
+    pub(crate) fn takes_any_input(&self) -> bool {
+        self.is_link || !matches!(self.kind, RouteKind::Ordinary | RouteKind::Subscribe)
     }
 }
 
@@ -154,8 +159,8 @@ impl RouteRules {
             audit: self.audit,
             limit_class: self.limit_class,
             kind: RouteKind::Ordinary,
-            is_destructive: false,
             is_strict: false,
+            is_link: false,
             operation,
             handler,
             summary: "",
@@ -173,13 +178,12 @@ impl RouteBuilder {
     pub(crate) const fn kind(self, kind: RouteKind) -> Self {
         Self(Route { kind, ..self.0 })
     }
-    /// For a route that deletes, discards, revokes or retries. It rejects undeclared and repeated parameters, another
-    /// namespace and an undeclared body, because ignoring a filter would destroy too much.
-    pub(crate) const fn destructive(mut self) -> Self {
-        self.0.is_destructive = true;
+    /// Ignores the query, because caches and monitors add parameters to such a URL.
+    pub(crate) const fn link(mut self) -> Self {
+        self.0.is_link = true;
         self
     }
-    /// Rejects all undeclared parameters, also `namespace` and `level`, which would look like filters here.
+    /// Also rejects the parameters that clients add to any request, such as `namespace`, which would look like filters.
     pub(crate) const fn strict(mut self) -> Self {
         self.0.is_strict = true;
         self

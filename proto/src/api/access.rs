@@ -10,6 +10,7 @@ use crate::{Scope, Timestamp};
 
 /// The body of `POST /v1/admin/namespaces`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct CreateNamespaceRequest {
     /// The name of the new namespace.
     pub name: String,
@@ -160,6 +161,7 @@ pub struct NamespaceList {
 /// The body of `POST /v1/auth/tokens`, which issues a JWT for an end user. It is meant for backends that authenticate
 /// users themselves.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct CreateTokenRequest {
     /// The `sub` claim: the user's name, id or wallet.
     pub subject: String,

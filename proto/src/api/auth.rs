@@ -39,6 +39,7 @@ pub struct WalletSettings {
 
 /// The body of `POST /v1/auth/challenge`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct ChallengeRequest {
     /// An Ethereum or Solana wallet address. The chain is detected from its format.
     pub wallet: String,
@@ -52,6 +53,9 @@ pub struct ChallengeRequest {
     /// An arbitrary string. It is echoed in the response and has no other effect.
     #[serde(default)]
     pub purpose: Option<String>,
+    /// Accepted for clients of the Orama Network. The chain is detected from the wallet's address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain_type: Option<String>,
 }
 
 /// The response to `POST /v1/auth/challenge`.
@@ -73,6 +77,7 @@ pub struct Challenge {
 
 /// The body of `POST /v1/auth/verify`: the signature, with either `message` or `wallet` and `nonce`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct VerifyRequest {
     /// The signed message: the message of the challenge, or another EIP-4361 message that contains its nonce.
     #[serde(default)]
@@ -88,6 +93,12 @@ pub struct VerifyRequest {
     /// The namespace, unless the message or the host name selects it.
     #[serde(default)]
     pub namespace: Option<String>,
+    /// Accepted for clients of the Orama Network. The chain is detected from the wallet's address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain_type: Option<String>,
+    /// Accepted for clients of the Orama Network. There are no plans.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
 }
 
 /// The tokens of a user who signed in with a wallet.
@@ -118,14 +129,19 @@ pub struct WalletSession {
 
 /// The body of `POST /v1/auth/refresh`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct RefreshRequest {
     /// The session's latest refresh token. The previous token is accepted for 30 seconds after its first use. Any other
     /// reuse revokes the session.
     pub refresh_token: String,
+    /// Accepted for clients of the Orama Network. The token names its namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
 }
 
 /// The body of `POST /v1/auth/logout`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct LogoutRequest {
     /// Revoke the session of this refresh token.
     #[serde(default)]
@@ -133,6 +149,9 @@ pub struct LogoutRequest {
     /// Revoke all sessions of the user whose access token authenticates the request.
     #[serde(default)]
     pub all: bool,
+    /// Accepted for clients of the Orama Network. The token names its namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
 }
 
 /// An OIDC provider whose JWTs a namespace accepts.

@@ -266,6 +266,7 @@ pub struct LeaveResponse {
 
 /// The body of `POST /v1/admin/cluster/groups/{g}/transfer`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct TransferRequest {
     /// The id or name of the new leader.
     pub node: String,
@@ -282,6 +283,7 @@ pub struct DataGroupsRequest {
 /// The body of `PUT /v1/admin/cluster/groups/{g}/registers/{key}`, and the response to `GET`. A register is a
 /// linearizable value in a data group, used to test a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct RegisterValue {
     /// The value; null when it was never set.
     #[serde(default)]

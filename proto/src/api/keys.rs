@@ -10,6 +10,7 @@ use crate::{Scope, Timestamp};
 
 /// The body of `POST /v1/admin/namespaces/{ns}/keys` and `POST /v1/auth/keys`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct CreateKeyRequest {
     /// A human-readable label.
     #[serde(default)]

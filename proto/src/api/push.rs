@@ -8,6 +8,7 @@ use crate::Timestamp;
 
 /// The body of `PUT /v1/push/config`. An absent or null field is left unchanged; an empty string clears it.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct SetPushConfigRequest {
     /// The URL of the ntfy server, such as `https://ntfy.sh`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,6 +62,7 @@ impl Provider {
 
 /// The body of `POST /v1/push/devices`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct RegisterDeviceRequest {
     /// The app's own id for the device. An existing device with this id is updated.
     pub device_id: String,
@@ -178,6 +180,7 @@ pub struct Notification {
 
 /// The body of `POST /v1/push/send`: a notification and its recipient.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct SendPushRequest {
     /// The user: the `sub` claim of the user's tokens.
     pub user_id: String,

@@ -9,7 +9,7 @@ use crate::limits::{self, QUEUE_BATCH_MAX, QUEUE_DELAY_MAX_SECS};
 
 /// A queue whose messages invoke the function in batches.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub struct QueueConsumer {
     /// The queue's name.
     pub queue: String,

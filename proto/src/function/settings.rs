@@ -109,13 +109,16 @@ macro_rules! settings {
             /// The changes to the function's Durable Object classes.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub class_migrations: Option<ClassMigrations>,
-            /// This and the next field are read only to be rejected.
+            /// This and the next two fields are read only to be rejected.
             #[serde(skip_serializing)]
             #[schemars(skip)]
             pub ws_auth: Option<Value>,
             #[serde(skip_serializing)]
             #[schemars(skip)]
             pub open_to_pending_devices: Option<Value>,
+            #[serde(skip_serializing)]
+            #[schemars(skip)]
+            pub db_triggers: Option<Vec<Value>>,
             $(
                 $(#[doc = $doc])+
                 $($(#[$in_metadata])+)?
@@ -299,6 +302,11 @@ pub enum Compatibility {
 impl DeployMetadata {
     /// Rejects the settings of Orama Network that this platform does not offer, unless they are switched off.
     pub fn check_offered(&self) -> Result<(), ApiError> {
+        if self.db_triggers.as_ref().is_some_and(|list| !list.is_empty()) {
+            return Err(ApiError::validation(
+                "db_triggers is not offered by this platform: publish a message in the transaction instead",
+            ));
+        }
         let values = [&self.ws_auth, &self.open_to_pending_devices];
         let is_on = |value: &Value| value.as_str() != Some("") && value.as_bool() != Some(false);
         let mut settings = NOT_OFFERED.into_iter().zip(values);

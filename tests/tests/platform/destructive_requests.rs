@@ -29,7 +29,7 @@ async fn a_filter_that_a_deletion_does_not_know_deletes_nothing() {
             r#"{"version": 1, "dry_run": true}"#,
             400,
         ),
-        (Method::GET, "/dead-letters?since=12h&unknown=1", "", 200),
+        (Method::GET, "/dead-letters?since=12h&unknown=1", "", 400),
     ] {
         shop.call(method, &format!("{function}{rest}"), body)
             .await

@@ -31,5 +31,6 @@ mod signing;
 mod storage;
 mod tenant_isolation;
 mod tenants;
+mod unknown_input;
 mod usage;
 mod wallets;

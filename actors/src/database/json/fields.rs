@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use orama_proto::manifest::did_you_mean;
 use orama_proto::sql::{SqlError, SqlValue};
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -67,8 +68,9 @@ impl<'a> Fields<'a> {
                 return match unknown {
                     UnknownFields::Ignored => Ok(()),
                     UnknownFields::Rejected => Err(SqlError::invalid(format!(
-                        "{location}: unknown field {}; known are {}",
+                        "{location}: unknown field {}{}; known are {}",
                         quote_for_error(&key),
+                        did_you_mean(&key, &known.concat()),
                         known.concat().join(", ")
                     ))),
                 };

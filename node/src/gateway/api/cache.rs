@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 

@@ -13,7 +13,7 @@ use orama_proto::{ApiError, GroupId, NodeId, Timestamp};
 use super::admin::message;
 use super::parameters::cluster::{UNDO, WITHOUT};
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::{Call, host};
 use crate::gateway::respond;
 
@@ -32,7 +32,7 @@ impl Api {
     }
 
     pub(super) async fn refresh_session(&self, mut call: Call) -> HttpResult {
-        let RefreshRequest { refresh_token } = read(&mut call, "refresh").await?;
+        let RefreshRequest { refresh_token, .. } = read(&mut call, "refresh").await?;
         let auth = self.platform.auth();
         let session = auth.refresh_session(&call.request_id, &refresh_token);
         respond::ok(&session.await?)

@@ -18,7 +18,7 @@ use orama_proto::{ApiError, FunctionName, Scope, Topic};
 use super::functions::not_found;
 use super::parameters::events::{AFTER, ERROR, INPUT, LIMIT, SINCE, UNTIL};
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;

@@ -17,7 +17,7 @@ use orama_proto::{ApiError, FunctionName};
 
 use super::parameters::functions::{ALL_VERSIONS, CALLS, DISCARD, IF_VERSION, SETTINGS, SIZES};
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{deploy, respond};

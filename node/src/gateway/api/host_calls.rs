@@ -3,7 +3,7 @@
 use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 

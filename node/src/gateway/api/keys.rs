@@ -11,8 +11,8 @@ use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
 use super::parameters::credentials::{KEY_CREATOR, KEY_NAMESPACE, KEYS_SINCE};
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
 use crate::gateway::credential::forbidden;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 

@@ -11,7 +11,7 @@ use orama_proto::{Namespace, Timestamp};
 use super::parameters::storage::{MEDIA_TYPE, SIGNATURE, UNTIL};
 use super::storage::{caller, file_response};
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{download, respond};
 

@@ -13,8 +13,8 @@ use serde::de::DeserializeOwned;
 
 use super::storage::caller;
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
 use crate::gateway::credential::unauthorized;
+use crate::gateway::json_body::{parse_flattened_json, parse_json};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
@@ -70,7 +70,8 @@ impl Api {
 
     pub(super) async fn send_push(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
-        let request: SendPushRequest = read(&mut call, PUSH_SEND_MAX_BYTES).await?;
+        let body = call.read_uncompressed(PUSH_SEND_MAX_BYTES).await?;
+        let request: SendPushRequest = parse_flattened_json("request", &body)?;
         let push = self.platform.push();
         let caller = caller(&call, &namespace);
         let sent = push.send(caller, &request.user_id, &request.notification);

@@ -7,7 +7,8 @@ use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use serde::de::DeserializeOwned;
 
 use super::Api;
-use crate::gateway::body::{parse_json, reject_encoding};
+use crate::gateway::body::reject_encoding;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 
 impl Call {

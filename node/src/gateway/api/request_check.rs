@@ -1,4 +1,4 @@
-//! Checks a request against its route before the handler runs, so that a destructive one ignores no part of itself.
+//! Checks a request against its route before the handler runs, so that no part of it is ignored.
 
 use orama_proto::ApiError;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
@@ -9,11 +9,18 @@ use crate::gateway::{body, path};
 
 impl Call {
     pub(super) async fn check(&mut self) -> Result<(), ApiError> {
+        if self.route.takes_any_input() {
+            return Ok(());
+        }
+        if self.route.kind.is_socket() {
+            // Its body is the client's frames.
+            return self.check_query();
+        }
         if let Err(error) = self.check_query() {
             body::drain(&mut self.body).await;
             return Err(error);
         }
-        if self.route.is_destructive && !self.route.takes_body() {
+        if !self.route.takes_body() {
             let mut body = self.read_uncompressed(JSON_BODY_MAX_BYTES).await?.to_vec();
             body.retain(|byte| !byte.is_ascii_whitespace());
             // Clients send these where they have no body.
@@ -32,7 +39,7 @@ impl Call {
         } else {
             self.principal.namespace().map(|own| own.as_str())
         };
-        if self.route.is_destructive
+        if !self.route.declares("namespace")
             && let Some(target) = target
             && path::query(query, "namespace")?
                 .is_some_and(|named| !named.is_empty() && named != target)

@@ -9,7 +9,7 @@ use orama_proto::credentials::Signed;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 

@@ -16,7 +16,7 @@ use super::parameters::workflows::{AFTER, LIMIT, RUN_ID, STATUS};
 use super::{Api, HttpResult};
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{body, respond};
+use crate::gateway::{json_body, respond};
 
 impl Api {
     pub(super) async fn start_run(&self, mut call: Call) -> HttpResult {
@@ -87,7 +87,7 @@ impl Api {
         let body = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let RetryRunRequest { version } = match body.trim_ascii() {
             [] => RetryRunRequest::default(),
-            json => body::parse_json("retry", json)?,
+            json => json_body::parse_json("retry", json)?,
         };
         if let Some(version) = version {
             AuditScope::describe(|record| record.detail("version", version));

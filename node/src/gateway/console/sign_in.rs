@@ -15,7 +15,7 @@ use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use crate::gateway::credential::unauthorized;
-use crate::gateway::{body, respond};
+use crate::gateway::{body, json_body, respond};
 
 pub(super) const PATH: &str = "/console/session";
 const CODE_TTL: Duration = Duration::from_secs(3600);
@@ -86,11 +86,12 @@ impl SignIn {
         mut payload: Payload,
     ) -> Result<HttpResponse, ApiError> {
         #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
         struct Exchange {
             code: String,
         }
         let bytes = body::read(request.headers(), &mut payload, KIB, "the request body").await?;
-        let Exchange { code } = body::parse_json("session", &bytes)?;
+        let Exchange { code } = json_body::parse_json("session", &bytes)?;
         let credentials = self.redeem(&code, Instant::now()).ok_or_else(|| {
             unauthorized(
                 "this sign-in link has been used or has expired: `orama console` prints a new one",

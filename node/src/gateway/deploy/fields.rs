@@ -8,8 +8,8 @@ use orama_proto::limits;
 use orama_proto::manifest::nearest;
 use orama_proto::{ApiError, FunctionName, Namespace};
 
-use crate::gateway::body::parse_json;
 use crate::gateway::credential::forbidden;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::multipart::invalid_form;
 
 /// All text fields.

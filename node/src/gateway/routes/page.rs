@@ -30,7 +30,8 @@ The [scope](../guides/authentication.md#api-keys) `admin` of an API key includes
 
 Request and response bodies are JSON unless stated otherwise. Every response has an `X-Request-ID` header. Errors
 return an [ErrorEnvelope](#errorenvelope), and [errors.md](errors.md) explains the error codes.
-An endpoint that destroys data rejects a query parameter or a body that it would ignore. A read of functions, secrets,
+An unknown field and an unknown or repeated query parameter return 400, and a `namespace` other than the credential's 403.
+Only invocations, function sockets, file URLs, the health checks and JWKS take any query. A read of functions, secrets,
 keys or settings sees all acknowledged changes. With `?level=none`, it does not wait for the leader and may be stale.
 ";
 

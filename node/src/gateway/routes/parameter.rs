@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use orama_proto::ApiError;
+use orama_proto::manifest::did_you_mean;
 use serde_json::{Value, json};
 
 use super::Route;
@@ -122,17 +123,20 @@ impl Call {
 }
 
 impl Route {
-    /// Checks the query of a strict or destructive route. Other routes ignore what their handlers do not read.
+    /// Whether it declares a query parameter.
+    pub(crate) fn declares(&self, name: &str) -> bool {
+        let mut parameters = self.parameters.iter();
+        parameters.any(|it| it.query_name() == Some(name))
+    }
+
+    /// Rejects undeclared, repeated and invalid parameters.
     pub(crate) fn check_query(&self, query: &str) -> Result<(), ApiError> {
-        if !self.is_strict && !self.is_destructive {
-            return Ok(());
-        }
         let declared = || self.parameters.iter().filter_map(|it| it.query_name());
         let mut seen = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let name = path::decode(pair.split('=').next().unwrap_or_default(), true)?;
             let is_common = !self.is_strict && COMMON.contains(&&*name);
-            if !is_common && declared().all(|known| known != name) {
+            if !is_common && !self.declares(&name) {
                 // Without this hint, the caller may drop the parameter, and delete every version.
                 if name == "version" && self.pattern.ends_with("/{function}") {
                     return Err(ApiError::validation(
@@ -141,7 +145,7 @@ impl Route {
                 }
                 return Err(unknown(&name, &Vec::from_iter(declared())));
             }
-            if self.is_destructive && seen.contains(&name) {
+            if seen.contains(&name) {
                 return Err(ApiError::validation(format!(
                     "the parameter {name} is given more than once"
                 )));
@@ -157,7 +161,8 @@ fn unknown(name: &str, known: &[&str]) -> ApiError {
     ApiError::validation(match known {
         [] => format!("there is no parameter {name:?}; this endpoint has none"),
         known => format!(
-            "there is no parameter {name:?}; there are {}",
+            "there is no parameter {name:?}{}; there are {}",
+            did_you_mean(&name, known),
             known.join(", ")
         ),
     })
@@ -165,6 +170,9 @@ fn unknown(name: &str, known: &[&str]) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+    use schemars::SchemaGenerator;
+    use serde_json::Value;
+
     use super::super::ROUTES;
 
     fn check(operation: &str, query: &str) -> Result<(), String> {
@@ -177,7 +185,6 @@ mod tests {
         for (operation, query) in [
             ("DeleteFunction", "namespace=shop&level=weak&api_key=k"),
             ("SearchLogs", "since=1h&&text=a%26b"),
-            ("Logs", "sinse=1h"),
             ("Disable", "discard"),
         ] {
             assert_eq!(check(operation, query), Ok(()));
@@ -185,6 +192,7 @@ mod tests {
         for (operation, query, problem) in [
             ("DeleteFunction", "%76ersion=1", "no parameter \"version\""),
             ("SearchLogs", "sinse=1h", "since, "),
+            ("Logs", "sinse=1h", r#"did you mean "since""#),
             ("SearchLogs", "limit=few", "whole number"),
             ("DeleteLogs", "all=1&level=debug", "no parameter \"level\""),
             ("DeleteLogs", "function=f&all=yes", "1 or 0"),
@@ -213,23 +221,42 @@ mod tests {
         assert!(count >= 7, "{count}");
     }
 
+    /// The objects in a schema that have fields of their own, and accept others too.
+    fn open_objects(schema: &Value) -> Vec<&Value> {
+        let is_open = schema["properties"].is_object() && schema["additionalProperties"] != false;
+        let children: Vec<&Value> = match schema {
+            Value::Object(fields) => fields.values().collect(),
+            Value::Array(items) => items.iter().collect(),
+            _ => Vec::new(),
+        };
+        let nested = children.into_iter().flat_map(open_objects);
+        is_open
+            .then_some(schema)
+            .into_iter()
+            .chain(nested)
+            .collect()
+    }
+
     #[test]
-    fn routes_that_are_named_for_destroying_something_are_marked() {
-        let verbs = [
-            "Cancel", "Clear", "Delete", "Discard", "Drop", "Remove", "Retry", "Revoke", "Scrub",
-        ];
-        for route in ROUTES
-            .iter()
-            .filter(|it| verbs.iter().any(|verb| it.operation.contains(verb)))
-        {
-            assert!(route.is_destructive, "{}", route.operation);
+    fn no_json_body_of_the_api_accepts_an_unknown_field() {
+        let mut count = 0;
+        for route in ROUTES.iter().filter(|it| !it.takes_any_input()) {
+            let mut schemas = SchemaGenerator::default();
+            let content = route.body.map(|describe| describe(&mut schemas));
+            if content.is_some_and(|it| it["application/json"].is_object()) {
+                let definitions = Value::Object(schemas.take_definitions(false));
+                let open = open_objects(&definitions);
+                assert!(open.is_empty(), "{}: {open:?}", route.pattern);
+                count += 1;
+            }
         }
+        assert!(count > 50, "{count}");
     }
 
     proptest::proptest! {
         #[test]
-        fn no_destructive_route_ignores_a_parameter(before in "[a-z%=&+0-9]{0,12}", value in "\\PC{0,8}") {
-            for route in ROUTES.iter().filter(|it| it.is_destructive) {
+        fn no_route_of_the_api_ignores_a_parameter(before in "[a-z%=&+0-9]{0,12}", value in "\\PC{0,8}") {
+            for route in ROUTES.iter().filter(|it| !it.takes_any_input()) {
                 assert!(route.check_query(&format!("{before}&undeclared={value}")).is_err());
             }
         }

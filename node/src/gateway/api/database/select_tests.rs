@@ -121,7 +121,7 @@ fn invalid_select_errors_name_the_field() {
         ),
         (
             r#"{"table":"t","where":[{"expr":"a = ?","arg":[1]}]}"#,
-            "where[0]: unknown field \"arg\"; known are conj, expr, args",
+            "where[0]: unknown field \"arg\" (did you mean \"args\"?); known are conj, expr, args",
         ),
         (r#"{"table":"t","joins":[{"on":"1"}]}"#, "joins[0].table"),
         (r#"{"table":"t","where":[{"args":[1]}]}"#, "where[0].expr"),

@@ -15,9 +15,11 @@ use super::*;
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/auth/jwks", Public, Audit::Read, LimitClass::Exempt)
         .calls("Jwks", handler!(|api, _| api.jwks()))
+        .link()
         .returns("Returns the public keys that verify JWTs, as a JSON Web Key Set (JWKS).", &[(200, json::<Value>)]),
     on(GET, "/.well-known/jwks.json", Public, Audit::Read, LimitClass::Exempt)
         .calls("Jwks", handler!(|api, _| api.jwks()))
+        .link()
         .returns("Alias of `/v1/auth/jwks`.", &[(200, json::<Value>)]),
     on(GET, "/v1/auth/whoami", AnyCredential, Audit::Read, LimitClass::Management)
         .calls("WhoAmI", handler!(|api, call| api.who_am_i(&call)))
@@ -31,11 +33,9 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Issues a JWT for an end user whom your backend has authenticated.", &[(201, json::<TokenResponse>)]),
     on(POST, "/v1/auth/revoke-tokens", OWNER_OR_KEYS, Audit::Change("token.revoke_all"), LimitClass::Management)
         .calls("RevokeTokens", handler!(|api, call| api.revoke_issued(&call, Signed::Tokens).await))
-        .destructive()
         .returns("Invalidates all JWTs and wallet sessions that the namespace has issued, and closes their WebSockets.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/auth/revoke-urls", OWNER_OR_KEYS, Audit::Change("url.revoke_all"), LimitClass::Management)
         .calls("RevokeUrls", handler!(|api, call| api.revoke_issued(&call, Signed::Urls).await))
-        .destructive()
         .returns("Invalidates all signed URLs of the namespace's files.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/auth/challenge", Public, END_USER, LimitClass::Standard)
         .calls("Challenge", handler!(|api, call| api.challenge(call).await))
@@ -73,7 +73,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Adds an OIDC provider, or replaces the provider with the same name.", &[(200, json::<IssuerList>)]),
     on(DELETE, "/v1/auth/issuers/{issuer}", Owner, Audit::Change("provider.delete"), LimitClass::Standard)
         .calls("DeleteIssuer", handler!(|api, call| api.delete_issuer(&call).await))
-        .destructive()
         .returns("Removes an OIDC provider.", &[(200, json::<IssuerList>)]),
 ];
 

@@ -12,6 +12,7 @@ use crate::gateway::api::Api;
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/cache/health", Public, Audit::Read, LimitClass::Exempt)
         .calls("CacheHealth", handler!(|_, _| Api::cache_health()))
+        .link()
         .returns("Reports whether the cache is available.", &[(200, json::<CacheHealth>)]),
     on(POST, "/v1/cache/get", READ, Audit::Read, LimitClass::Standard)
         .calls("CacheGet", handler!(|api, call| api.cache_get(call).await))
@@ -27,7 +28,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Sets a cache entry.", &[(200, json::<CacheDone>)]),
     on(POST, "/v1/cache/delete", Owner, APPLICATION, LimitClass::Standard)
         .calls("CacheDelete", handler!(|api, call| api.cache_delete(call).await))
-        .destructive()
         .takes(json::<CacheKeyRequest>)
         .returns("Deletes a cache entry. Returns 404 if it does not exist.", &[(200, json::<CacheDone>)]),
     on(POST, "/v1/cache/incr", Owner, APPLICATION, LimitClass::Standard)
@@ -40,7 +40,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the keys of a cache map.", &[(200, json::<CacheKeys>)]),
     on(POST, "/v1/cache/clear", Owner, Audit::Sampled("cache.clear"), LimitClass::Standard)
         .calls("CacheClear", handler!(|api, call| api.cache_clear(call).await))
-        .destructive()
         .takes(json::<CacheScanRequest>)
         .returns("Deletes the entries whose keys match, or all entries of a map.", &[(200, json::<CacheCleared>)]),
 ];

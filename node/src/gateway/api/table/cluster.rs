@@ -29,7 +29,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the keys that sign and verify tokens and URLs, without their secrets.", &[(200, json::<SigningKeyList>)]),
     on(POST, "/v1/admin/signing-keys/rotate", Admin, Audit::Change("signing_key.rotate"), LimitClass::Standard)
         .calls("RotateSigningKeys", handler!(|api, call| api.rotate_signing_keys(call).await))
-        .destructive()
         .takes(json::<RotateSigningRequest>)
         .returns("Replaces the keys that sign tokens and URLs. The earlier keys verify until they retire.", &[(200, json::<SigningRotation>)]),
 
@@ -54,7 +53,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Drains a node: moves work and Raft leadership to other nodes.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/cluster/nodes/{node}/leave", Admin, Audit::Change("node.leave"), LimitClass::Standard)
         .calls("RemoveNode", handler!(|api, call| api.remove_node(call).await))
-        .destructive()
         .takes(json::<LeaveRequest>)
         .returns(
             "Removes a node from the cluster. Returns 202 while its data is still being moved, and 409 if it is unreachable and may have the only copy of some data.",

@@ -57,7 +57,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Runs a `CREATE` statement.", &[(201, json::<Done>)]),
     on(POST, "/v1/rqlite/drop-table", Owner, Audit::Schema, LimitClass::Sql)
         .calls("DbDropTable", handler!(|api, call| api.db_drop_table(call).await))
-        .destructive()
         .takes(json::<DropTableRequest>)
         .returns("Drops a table if it exists.", &[(200, json::<Done>)]),
     on(GET, "/v1/rqlite/export", READ, Audit::Request("database.export"), LimitClass::Sql)
@@ -81,11 +80,9 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Names the tables that a restore would drop, and those that it should perhaps include.", &[(200, json::<DatabaseRestorePreview>)]),
     on(POST, "/v1/rqlite/history/restore", Owner, Audit::Request("database.restore"), LimitClass::Sql)
         .calls("DbRestore", handler!(|api, call| api.db_restore(call).await))
-        .destructive()
         .takes(json::<DatabaseRestoreRequest>)
         .returns("Atomically restores the database, or some of its tables, to an earlier time.", &[(200, json::<DatabaseRestored>)]),
     on(POST, "/v1/rqlite/scrub", Owner, Audit::Request("database.scrub"), LimitClass::Sql)
         .calls("DbScrub", handler!(|api, call| api.db_scrub(&call).await))
-        .destructive()
         .returns("Erases deleted rows from the database, its history, the Raft log and snapshots.", &[(200, json::<DatabaseScrubbed>)]),
 ];

@@ -17,7 +17,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the Durable Object classes of the namespace, with the number and size of their objects.", &[(200, json::<DurableClassList>)]),
     on(DELETE, "/v1/durable-objects/classes/{function}/{class}", Owner, Audit::Request("durable_object.delete_class"), LimitClass::Standard)
         .calls("DeleteDurableClass", handler!(|api, call| api.delete_durable_class(&call).await))
-        .destructive()
         .strict()
         .with(&[&CONFIRM])
         .returns("Permanently deletes a class with all its objects. Returns 409 while its function declares it.", &[(200, json::<Message>)]),
@@ -31,12 +30,10 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the objects of a class whose alarm has failed its last retry within 14 days.", &[(200, json::<DurableObjectPage>)]),
     on(POST, "/v1/durable-objects/classes/{function}/{class}/object/alarm/retry", Owner, Audit::Request("durable_object.retry_alarm"), LimitClass::Standard)
         .calls("RetryExhaustedAlarm", handler!(|api, call| api.retry_durable_alarm(&call).await))
-        .destructive()
         .with(&[&ID, &NAME])
         .returns("Schedules an exhausted alarm again, with all its retries. Returns 404 if the object has none.", &[(200, json::<Message>)]),
     on(DELETE, "/v1/durable-objects/classes/{function}/{class}/object", Owner, Audit::Request("durable_object.delete"), LimitClass::Standard)
         .calls("DeleteDurableObject", handler!(|api, call| api.delete_durable_object(&call).await))
-        .destructive()
         .strict()
         .with(&[&ID, &NAME])
         .returns("Resets an object, and permanently deletes its keys, SQL database and alarm.", &[(200, json::<DurableObjectDeleted>)]),
@@ -57,7 +54,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Downloads one state of an object's SQL database, keys and alarm as a tar archive, also while it writes.", &[(200, archive)]),
     on(PUT, "/v1/durable-objects/classes/{function}/{class}/object/archive", Owner, Audit::Request("durable_object.import"), LimitClass::Sql)
         .calls("ImportDurableObjectArchive", handler!(|api, call| api.import_object_archive(call).await))
-        .destructive()
         .strict()
         .with(&[&ID, &NAME])
         .takes(archive)

@@ -37,7 +37,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Sets a secret. The API never returns its value.", &[(200, json::<SecretResponse>)]),
     on(DELETE, "/v1/functions/secrets/{secret}", Owner, Audit::Change("secret.delete"), LimitClass::Management)
         .calls("DeleteSecret", handler!(|api, call| api.delete_secret(&call).await))
-        .destructive()
         .returns("Deletes a secret.", &[(200, json::<SecretResponse>)]),
     on(GET, "/v1/functions/{function}", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("GetFunction", handler!(|api, call| api.get_function(&call).await))
@@ -45,7 +44,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Returns a function, or with `NAME@N` one version of it.", &[(200, json::<FunctionInfo>)]),
     on(DELETE, "/v1/functions/{function}", Owner, Audit::Change("function.delete"), LimitClass::Management)
         .calls("DeleteFunction", handler!(|api, call| api.delete_function(&call).await))
-        .destructive()
         .with(&[&PURGE])
         .returns("Deletes a function, or with `NAME@N` one version of it.", &[(200, json::<Message>)]),
     on(GET, "/v1/functions/{function}/module", READ, Audit::Read, LimitClass::Standard)
@@ -83,12 +81,10 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Enables a disabled function.", &[(200, json::<EnabledResponse>)]),
     on(POST, "/v1/functions/{function}/disable", DEPLOY, Audit::Change("function.disable"), LimitClass::Management)
         .calls("Disable", handler!(|api, call| api.set_enabled(&call, false).await))
-        .destructive()
         .with(&[&DISCARD])
         .returns("Disables a function. Its events are queued until it is enabled.", &[(200, json::<EnabledResponse>)]),
     on(POST, "/v1/functions/{function}/rollback", DEPLOY, Audit::Change("function.rollback"), LimitClass::Management)
         .calls("Rollback", handler!(|api, call| api.rollback(call).await))
-        .destructive()
         .takes(json::<RollbackRequest>)
         .returns("Rolls back by publishing a copy of an earlier version as a new version. With `NAME@VERSION` in the path, the body may be empty.", &[(200, json::<RollbackResponse>)]),
 ];

@@ -97,6 +97,5 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Makes the canary the stable version. With `NAME@VERSION`, it affects only that canary and is idempotent.", &[(200, json::<FunctionInfo>)]),
     on(POST, "/v1/functions/{function}/abort", DEPLOY, Audit::Change("function.abort"), LimitClass::Management)
         .calls("Abort", handler!(|api, call| api.update_canary(call, CanaryState::Aborted).await))
-        .destructive()
         .returns("Ends the canary and disables its version permanently. With `NAME@VERSION`, it affects only that canary and is idempotent.", &[(200, json::<FunctionInfo>)]),
 ];

@@ -20,12 +20,10 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Creates a child of the caller's API key, which cannot have more scopes or expire later. A token cannot create keys. The body is optional.", &[(201, json::<CreateKeyResponse>)]),
     on(POST, "/v1/auth/keys/revoke", KEYS, Audit::Change("key.revoke"), LimitClass::Management)
         .calls("FindAndRevokeOwnKey", handler!(|api, call| api.revoke_key(call).await))
-        .destructive()
         .takes(json::<RevokeKeyRequest>)
         .returns("Revokes an API key by its id or value, optionally as leaked. The caller must have all scopes of that key.", &[(200, json::<KeyRevocation>)]),
     on(DELETE, "/v1/auth/keys/{id}", KEYS, Audit::Change("key.revoke"), LimitClass::Management)
         .calls("RevokeOwnKey", handler!(|api, call| api.delete_key(&call).await))
-        .destructive()
         .returns("Revokes an API key and its descendants. The caller must have all scopes of that key.", &[(200, json::<KeyRevocation>)]),
 
     on(GET, "/v1/admin/keys", OPERATOR_READ, Audit::Read, LimitClass::Standard)
@@ -35,7 +33,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the API keys of all namespaces, without their secret values.", &[(200, json::<KeyList>)]),
     on(POST, "/v1/admin/keys/revoke", Admin, Audit::Change("key.revoke"), LimitClass::Standard)
         .calls("FindAndRevokeKey", handler!(|api, call| api.revoke_key(call).await))
-        .destructive()
         .takes(json::<RevokeKeyRequest>)
         .returns("Revokes an API key of any namespace by its id or value, optionally as leaked.", &[(200, json::<KeyRevocation>)]),
     on(GET, "/v1/admin/namespaces/{namespace}/keys", OPERATOR_READ, Audit::Read, LimitClass::Standard)
@@ -47,6 +44,5 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Creates an API key. The body is optional.", &[(201, json::<CreateKeyResponse>)]),
     on(DELETE, "/v1/admin/namespaces/{namespace}/keys/{id}", Admin, Audit::Change("key.revoke"), LimitClass::Standard)
         .calls("RevokeKey", handler!(|api, call| api.delete_key(&call).await))
-        .destructive()
         .returns("Revokes an API key and its descendants.", &[(200, json::<KeyRevocation>)]),
 ];

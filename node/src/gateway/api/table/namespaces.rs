@@ -28,7 +28,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Creates a namespace and its first API key.", &[(201, json::<CreateNamespaceResponse>)]),
     on(DELETE, "/v1/admin/namespaces/{namespace}", Admin, Audit::Change("namespace.delete"), LimitClass::Standard)
         .calls("DeleteNamespace", handler!(|api, call| api.delete_namespace(&call).await))
-        .destructive()
         .returns("Deletes a namespace with everything in it.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/pause", Admin, Audit::Change("namespace.pause"), LimitClass::Standard)
         .calls("PauseNamespace", handler!(|api, call| api.pause(&call).await))
@@ -69,6 +68,5 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Points a custom domain at the site of a namespace.", &[(200, json::<Message>)]),
     on(DELETE, "/v1/admin/domains/{domain}", Admin, Audit::Change("domain.delete"), LimitClass::Standard)
         .calls("RemoveDomain", handler!(|api, call| api.remove_domain(&call).await))
-        .destructive()
         .returns("Removes a custom domain.", &[(200, json::<Message>)]),
 ];

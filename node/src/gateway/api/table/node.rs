@@ -12,15 +12,19 @@ use crate::gateway::routes::openapi;
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/health", Public, Audit::Read, LimitClass::Exempt)
         .calls("Health", handler!(|api, _| api.health()))
+        .link()
         .returns("Alias of `/v1/health`.", &[(200, json::<Health>)]),
     on(GET, "/v1/health", Public, Audit::Read, LimitClass::Exempt)
         .calls("Health", handler!(|api, _| api.health()))
+        .link()
         .returns("Health check: reports whether the node is serving requests.", &[(200, json::<Health>)]),
     on(GET, "/v1/version", Public, Audit::Read, LimitClass::Exempt)
         .calls("Version", handler!(|api, _| api.version()))
+        .link()
         .returns("Returns the version of the node's binary.", &[(200, json::<Version>)]),
     on(GET, "/v1/status", Public, Audit::Read, LimitClass::Exempt)
         .calls("Status", handler!(|api, _| api.status()))
+        .link()
         .returns("Identifies the node that handled the request.", &[(200, json::<Status>)]),
     on(GET, "/v1/network/status", READ, Audit::Read, LimitClass::Standard)
         .calls("NetworkStatus", handler!(|api, _| api.network_status()))

@@ -18,6 +18,5 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Creates a named operator, and returns its token.", &[(201, json::<CreateOperatorResponse>)]),
     on(DELETE, "/v1/admin/operators/{operator}", Admin, Audit::Change("operator.revoke"), LimitClass::Standard)
         .calls("RevokeOperator", handler!(|api, call| api.revoke_operator(&call).await))
-        .destructive()
         .returns("Revokes a named operator. The keys and operators that it created stay valid.", &[(200, json::<Revocation>)]),
 ];

@@ -39,7 +39,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Allows end users to access the topics that match a pattern.", &[(200, json::<OpenTopicList>)]),
     on(DELETE, "/v1/pubsub/allowed", Owner, Audit::Change("topic.deny"), LimitClass::Standard)
         .calls("CloseTopic", handler!(|api, call| api.close_topic(&call).await))
-        .destructive()
         .with(&[&PATTERN])
         .returns("Revokes end users' access to a topic pattern and closes their WebSockets on those topics.", &[(200, json::<OpenTopicList>)]),
 ];

@@ -22,7 +22,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Alias of `PUT /v1/push/config`.", &[(200, json::<PushConfig>)]),
     on(DELETE, "/v1/push/config", Owner, Audit::Change("push.delete"), LimitClass::Standard)
         .calls("ClearPushConfig", handler!(|api, call| api.clear_push_config(&call).await))
-        .destructive()
         .returns("Removes the namespace's push settings, so that the node's defaults apply.", &[(200, json::<PushStatus>)]),
     on(GET, "/v1/push/devices", User, Audit::Read, LimitClass::Sql)
         .calls("PushDevices", handler!(|api, call| api.push_devices(&call).await))
@@ -33,7 +32,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Registers or updates a device of the user.", &[(200, json::<RegisterDeviceResponse>)]),
     on(DELETE, "/v1/push/devices/{id}", User, END_USER, LimitClass::Standard)
         .calls("DeleteDevice", handler!(|api, call| api.delete_device(&call).await))
-        .destructive()
         .returns("Unregisters a device of the user.", &[(200, json::<PushStatus>)]),
     on(POST, "/v1/push/send", PUBLISH, APPLICATION, LimitClass::Standard)
         .calls("SendPush", handler!(|api, call| api.send_push(call).await))

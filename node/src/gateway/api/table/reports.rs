@@ -32,7 +32,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Searches the invocation logs of all functions in the namespace.", &[(200, json::<LogsPage>)]),
     on(DELETE, "/v1/logs", Owner, Audit::Request("logs.delete"), LimitClass::Standard)
         .calls("DeleteLogs", handler!(|api, call| api.delete_logs(&call).await))
-        .destructive()
         .strict()
         .with(logs::DELETION)
         .returns("Deletes invocation logs.", &[(200, json::<LogsDeleted>)]),

@@ -34,7 +34,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Pins a file, which keeps it until it is unpinned.", &[(200, json::<Pinned>)]),
     on(DELETE, "/v1/storage/unpin/{cid}", Owner, Audit::Sampled("file.delete"), LimitClass::Standard)
         .calls("Unpin", handler!(|api, call| api.unpin(&call).await))
-        .destructive()
         .returns("Removes a file from the namespace.", &[(200, json::<Unpinned>)]),
     on(POST, "/v1/storage/url", Owner, Audit::Sampled("file.share"), LimitClass::Standard)
         .calls("FileUrl", handler!(|api, call| api.file_url(call).await))
@@ -64,7 +63,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Writes a KV value or an R2 object of up to 1 GiB.", &[(200, json::<ObjectInfo>)]),
     on(DELETE, "/v1/objects/value", Owner, Audit::Sampled("object.delete"), LimitClass::Standard)
         .calls("DeleteObject", handler!(|api, call| api.delete_object(&call).await))
-        .destructive()
         .with(&[&STORE, &KEY])
         .returns("Deletes a KV value or an R2 object, if it exists.", &[(200, json::<ObjectDeleted>)]),
 ];

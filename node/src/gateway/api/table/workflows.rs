@@ -27,7 +27,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Returns a run with its input, output, steps and pending signals.", &[(200, json::<RunDetails>)]),
     on(DELETE, "/v1/runs/{run}", Owner, Audit::Sampled("run.delete"), LimitClass::Standard)
         .calls("DeleteRun", handler!(|api, call| api.delete_run(&call).await))
-        .destructive()
         .returns("Deletes a finished run before it expires.", &[(200, json::<WorkflowRun>)]),
     on(POST, "/v1/runs/{run}/signals/{signal}", INVOKE, APPLICATION, LimitClass::Sql)
         .calls("SignalRun", handler!(|api, call| api.signal_run(call).await))
@@ -35,11 +34,9 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Sends a signal with the optional body as payload. It is kept until a step waits for it.", &[(200, json::<WorkflowRun>)]),
     on(POST, "/v1/runs/{run}/cancel", Owner, Audit::Sampled("run.cancel"), LimitClass::Standard)
         .calls("CancelRun", handler!(|api, call| api.cancel_run(&call).await))
-        .destructive()
         .returns("Cancels a run. Finished steps are not undone.", &[(200, json::<WorkflowRun>)]),
     on(POST, "/v1/runs/{run}/retry", Owner, Audit::Sampled("run.retry"), LimitClass::Sql)
         .calls("RetryRun", handler!(|api, call| api.retry_run(call).await))
-        .destructive()
         .takes(json::<RetryRunRequest>)
         .returns("Continues a failed run, or moves a run to another version. The body is optional.", &[(200, json::<RunRetried>)]),
 ];
