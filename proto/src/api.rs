@@ -408,4 +408,7 @@ pub struct EnabledResponse {
 pub struct RollbackRequest {
     /// The version to copy.
     pub version: u64,
+    /// Whether the copy may admit callers whom the current version rejects, for example by being public.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub widen_access: bool,
 }

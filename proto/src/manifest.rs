@@ -163,6 +163,11 @@ impl Manifest {
                 return Err(invalid(key, reason.into()));
             }
         }
+        if present(map, "private_versions").is_some_and(|value| value.text() == Some("false")) {
+            let problem = "cannot be false: older versions always need an API key. To keep serving old clients, \
+                deploy their code under another name";
+            return Err(invalid("private_versions", problem.into()));
+        }
         let keys = map
             .keys()
             .filter(|key| NOT_OFFERED.iter().all(|(other, _)| other != key));

@@ -16,6 +16,7 @@ use subtle::ConstantTimeEq;
 
 use super::prepare::Preparation;
 use super::publish::check_size;
+use super::site::OtherFunctions;
 use super::{AtomicDeployment, Deployer, FunctionSettings, Publication, StoredModule};
 use crate::secrets::vault::hex;
 
@@ -82,7 +83,11 @@ impl Deployer {
         let mut versions = Vec::new();
         let mut unchanged = Vec::new();
         let mut classes = Vec::new();
-        let mut site = None;
+        let site = self.meta.site(namespace);
+        let mut others = OtherFunctions {
+            site: None,
+            replace_site: (publications.iter()).any(|it| site.as_ref() == Some(&it.function.name)),
+        };
         let mut consumers = BTreeMap::new();
         for Publication {
             mut function,
@@ -103,9 +108,11 @@ impl Deployer {
                 let assets = self.store_assets(archive, has_rules).await?;
                 function.spec.options = function.spec.options.with_assets(assets);
             }
-            self.settle_site(namespace, &mut function, module.cid, site.clone())
+            self.settle_site(namespace, &mut function, module.cid, &others)
                 .await?;
-            site = site.or(function.spec.options.site.then(|| name.clone()));
+            if function.spec.options.site {
+                others.site = Some(name.clone());
+            }
             expected.extend(function.replaces.map(|newest| (name.clone(), newest)));
             let update = self.plan_classes(namespace, principal, &function).await?;
             // A change of classes always comes with a version, whose audit record lists it.

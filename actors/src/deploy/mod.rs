@@ -9,13 +9,12 @@ mod cleanup;
 mod handlers;
 mod prefetch;
 mod prepare;
-mod public_versions;
 mod publish;
+mod site;
 mod snapshots;
 mod triggers;
 mod versions;
 mod warm_worker;
-mod workers;
 
 use std::sync::Arc;
 

@@ -204,7 +204,6 @@ impl Deployer {
             warnings.extend(self.top_level_warning(function));
             warnings.extend(self.memory_warning(function));
             warnings.extend(self.uncalled_handlers(function));
-            warnings.extend(self.public_versions_warning(function));
             warnings.extend(
                 self.missing_handlers(&function.namespace, &function.name)
                     .await,

@@ -14,6 +14,7 @@ use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, NodeId, RequestId, 
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
 use super::prepare::Preparation;
+use super::site::OtherFunctions;
 use super::{Deploy, Deployer, FunctionSettings, Published};
 use crate::errors;
 
@@ -82,8 +83,13 @@ impl Deployer {
         let module = self
             .store_module(wasm, Some((&namespace, &mut function)))
             .await?;
-        self.settle_site(&namespace, &mut function, module, None)
-            .await?;
+        self.settle_site(
+            &namespace,
+            &mut function,
+            module,
+            &OtherFunctions::default(),
+        )
+        .await?;
         let classes = self.plan_classes(&namespace, &principal, &function).await?;
         let classes = Vec::from_iter(classes);
         let preparation = Preparation::new(module, &function.name, &function.spec);

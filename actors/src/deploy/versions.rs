@@ -1,25 +1,33 @@
 //! Changes to deployed functions: roll back, promote, abort, enable, disable, delete.
 
+use std::sync::Arc;
+
+use orama_proto::api::RollbackRequest;
 use orama_proto::command::{CanaryUpdate, MetaCommand};
-use orama_proto::function::{Canary, CanaryState, FunctionVersion, Origin};
+use orama_proto::function::{
+    Canary, CanaryState, FunctionSpec, FunctionStatus, FunctionVersion, Origin,
+};
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, FunctionName, Namespace, RequestId};
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId};
 
 use super::prepare::Preparation;
+use super::site::OtherFunctions;
 use super::triggers::{TriggerChanges, new_trigger, trigger_changes};
 use super::{Deployer, Published, Triggers};
 
 impl Deployer {
-    /// Publishes a copy of version `to` as the next version, and restores its triggers. The trigger changes are `None`
+    /// Publishes a copy of a version as the next version, and restores its triggers. The trigger changes are `None`
     /// if the version has no record of its triggers. Durable Object classes stay as they are.
     pub async fn rollback(
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
         name: &FunctionName,
-        to: u64,
+        request: &RollbackRequest,
         principal: &Principal,
     ) -> Result<(Published, Option<TriggerChanges>), ApiError> {
+        let to = request.version;
+        self.meta.catch_up().await?;
         let copy = MetaCommand::RollbackFunction {
             namespace: namespace.clone(),
             name: name.clone(),
@@ -34,9 +42,14 @@ impl Deployer {
             return Ok((published.into_single()?, None));
         };
         let options = &target.spec.options;
-        if options.is_implicit_site() {
-            self.check_site(namespace, name, None)?;
+        let stable = self.meta.function(namespace, name, None);
+        if let Some(stable) = stable.as_ref().filter(|_| !request.widen_access) {
+            let remedy = format!(
+                "if that is intended, run `orama function rollback {name} {to} --widen-access`"
+            );
+            check_access(stable, &target, &remedy)?;
         }
+        self.check_site(namespace, name, options, &OtherFunctions::default())?;
         self.check_classes_exist(&target).await?;
         let queue = self.events.queue();
         queue.check_consumers(namespace, name, &options.queue_consumers)?;
@@ -67,8 +80,7 @@ impl Deployer {
             None => self.origin(namespace, name, principal, &Triggers::default()),
         };
         let mut options = options.with_origin(&origin);
-        // Going back to one version must not open all the others.
-        let stable = self.meta.function(namespace, name, None);
+        // During an upgrade, nodes of 0.3.23 would otherwise open the older versions.
         if stable.is_some_and(|stable| stable.spec.options.private_versions) {
             options = options.with_private_versions();
         }
@@ -137,6 +149,14 @@ impl Deployer {
         name: &FunctionName,
     ) -> Result<Option<u64>, ApiError> {
         if let Some(version) = self.meta.function(namespace, name, None) {
+            if version.status != FunctionStatus::Active {
+                self.check_site(
+                    namespace,
+                    name,
+                    &version.spec.options,
+                    &OtherFunctions::default(),
+                )?;
+            }
             self.prepare_everywhere(&Preparation::for_version(&version))
                 .await;
         }
@@ -190,8 +210,25 @@ impl Deployer {
         name: &FunctionName,
         version: Option<u64>,
     ) -> Result<(), ApiError> {
-        if let Some(next) = self.successor_preparation(namespace, name, version) {
-            self.prepare_everywhere(&next).await;
+        if version.is_some() {
+            self.meta.catch_up().await?;
+        }
+        if let Some((current, next)) = self.succession(namespace, name, version) {
+            let remedy = format!(
+                "it would take over. Delete it first, or run `orama function rollback {name} {} --widen-access`",
+                next.version
+            );
+            check_access(&current, &next, &remedy)?;
+            if !current.spec.options.site {
+                self.check_site(
+                    namespace,
+                    name,
+                    &next.spec.options,
+                    &OtherFunctions::default(),
+                )?;
+            }
+            self.prepare_everywhere(&Preparation::for_version(&next))
+                .await;
         }
         let command = MetaCommand::DeleteFunction {
             namespace: namespace.clone(),
@@ -203,21 +240,53 @@ impl Deployer {
         Ok(())
     }
 
-    /// If `version` is the current version, returns the preparation of the version that takes over after its deletion.
-    fn successor_preparation(
+    /// If `version` is the current version, returns it and the version that takes over after its deletion.
+    fn succession(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
         version: Option<u64>,
-    ) -> Option<Preparation> {
+    ) -> Option<(Arc<FunctionVersion>, Arc<FunctionVersion>)> {
         // Versions are sorted newest first.
         let mut versions = self.meta.versions(namespace, name)?;
         versions.retain(|version| version.is_released());
         match versions.as_slice() {
             [latest, next, ..] if Some(latest.version) == version => {
-                Some(Preparation::for_version(next))
+                Some((Arc::clone(latest), Arc::clone(next)))
             }
             _ => None,
         }
+    }
+}
+
+/// Fails if an older version admits callers whom the current one rejects.
+fn check_access(
+    current: &FunctionVersion,
+    older: &FunctionVersion,
+    remedy: &str,
+) -> Result<(), ApiError> {
+    let Some(difference) = wider_access(&current.spec, &older.spec) else {
+        return Ok(());
+    };
+    let message = format!(
+        "version {} of {} {difference}, unlike the current version {}: {remedy}",
+        older.version, older.name, current.version
+    );
+    Err(ApiError::new(ErrorCode::Conflict, message))
+}
+
+fn wider_access(current: &FunctionSpec, older: &FunctionSpec) -> Option<&'static str> {
+    let listed = &current.options.invocable_by;
+    let older_listed = &older.options.invocable_by;
+    let has_other_callers =
+        older_listed.is_empty() || older_listed.iter().any(|it| !listed.contains(it));
+    if !listed.is_empty() {
+        has_other_callers.then_some("admits callers that `invocable_by` no longer lists")
+    } else if older.is_internal || !older_listed.is_empty() {
+        None
+    } else if current.is_internal {
+        Some("is not internal")
+    } else {
+        (older.is_public && !current.is_public).then_some("is public")
     }
 }

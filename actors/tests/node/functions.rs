@@ -1,5 +1,6 @@
 //! Tests of a function's lifecycle on one node: deploy, invoke, logs and deletion.
 
+use orama_proto::api::RollbackRequest;
 use std::time::Duration;
 
 use crate::support::*;
@@ -74,7 +75,16 @@ fn function_can_be_rolled_back_disabled_deleted_and_redeployed() {
         let third = node
             .platform
             .deployer()
-            .rollback(&id, &ns("shop"), &function("echo"), 1, &owner)
+            .rollback(
+                &id,
+                &ns("shop"),
+                &function("echo"),
+                &RollbackRequest {
+                    version: 1,
+                    widen_access: false,
+                },
+                &owner,
+            )
             .await;
         assert_eq!(third.unwrap().0.function.rolled_back_from, Some(1));
         assert!(node.call("shop", "echo", owner.clone(), b"x").await.is_ok());

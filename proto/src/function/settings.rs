@@ -252,7 +252,7 @@ settings! {
     keep_hashed_assets_sec: Option<u32>, range Range(0, limits::ASSET_KEEP_MAX_SECS, " seconds");
     /// The consistency of the function's SQL reads that name no level.
     read_consistency: ReadConsistency;
-    /// While the stable version has this setting, a version other than it or its canary needs an API key.
+    /// Closes older versions on nodes of 0.3.23. Later nodes always require an API key for them.
     private_versions: bool;
     /// Whether the function starts while a large request body is still arriving, and reads it as a stream.
     stream_request: bool;
@@ -302,7 +302,11 @@ pub enum Compatibility {
 impl DeployMetadata {
     /// Rejects the settings of Orama Network that this platform does not offer, unless they are switched off.
     pub fn check_offered(&self) -> Result<(), ApiError> {
-        if self.db_triggers.as_ref().is_some_and(|list| !list.is_empty()) {
+        if self
+            .db_triggers
+            .as_ref()
+            .is_some_and(|list| !list.is_empty())
+        {
             return Err(ApiError::validation(
                 "db_triggers is not offered by this platform: publish a message in the transaction instead",
             ));

@@ -14,14 +14,9 @@ impl KnownOptions {
         self.wrangler
     }
 
-    /// Whether the function is a site by default, so that it must not replace another one.
+    /// Whether the function is a site by default, and so only if it serves requests.
     pub fn is_implicit_site(&self) -> bool {
         self.wrangler && self.site
-    }
-
-    /// Whether `private_versions` comes from the key `preview_urls`.
-    pub fn has_preview_urls(&self) -> bool {
-        self.wrangler
     }
 
     /// Whether a deploy warns of handlers that nothing calls.

@@ -216,11 +216,11 @@ async fn invalid_settings_fail_the_deploy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
     let mut cluster = Cluster::start(3, Options::default()).await;
-    let orama = Orama::for_tenant(&cluster.node(0).tenant("shop").await);
+    let shop = cluster.node(0).tenant("shop").await;
+    let orama = Orama::for_tenant(&shop);
     let dir = orama.home().join("app");
     let assets = json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true});
-    let config = json!({"name": "app", "main": "index.js", "assets": assets, "preview_urls": true})
-        .to_string();
+    let config = json!({"name": "app", "main": "index.js", "assets": assets}).to_string();
     write(&dir, &[("wrangler.json", &config), ("index.js", PASS_ON)]);
     // In the full check, the file exceeds both a function's output limit and the archives of older releases.
     let contents = [
@@ -236,7 +236,8 @@ async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
             let url = format!("{}/v1/invoke/shop/app@{version}/a.txt", node.url());
             // The node may lag behind the deploy, or wait for an election.
             until(&url, async || {
-                let response = orama_tests::http_client().get(&url).send().await.unwrap();
+                let request = orama_tests::http_client().get(&url);
+                let response = request.bearer_auth(&shop.credential).send().await.unwrap();
                 let is_served = response.status() == 200;
                 assert!(!is_served || response.text().await.unwrap() == *content);
                 is_served

@@ -192,7 +192,7 @@ async fn a_namespace_has_one_site_and_one_database() {
         json!({"workers_dev": false, "route": "a.example/*"}),
         HELLO,
     );
-    let conflict = ["replace function first", "new namespace"];
+    let conflict = ["replace function first", "move the site"];
     for dir in [&first, &second] {
         write(dir, &[("function.yaml", "wrangler: true\ntimeout: 90")]);
     }

@@ -111,7 +111,7 @@ impl Invoker {
         // Check the stable version too, so that a client cannot bypass `invocable_by` by requesting an older version.
         if let Some(stable) = &stable {
             resolve::check_invocable_by(stable, principal, None)?;
-            resolve::check_private_versions(&function, stable, principal)?;
+            resolve::check_replaced(&function, stable, principal)?;
         }
         resolve::authorize(principal, namespace, name, &rules.spec)?;
         Ok(function)

@@ -146,29 +146,26 @@ pub(crate) fn check_invocable_by(
     ))
 }
 
-/// Checks the `private_versions` of the stable version, for a client that names the version `function`.
+/// Closes a replaced version to callers without a key, because it may lack a security fix and still uses live data.
 ///
 /// # Errors
 /// `UNAUTHORIZED` for a caller without credential, `FORBIDDEN` for a known one.
-pub(super) fn check_private_versions(
+pub(super) fn check_replaced(
     function: &FunctionVersion,
     stable: &FunctionVersion,
     principal: &Principal,
 ) -> Result<(), ApiError> {
     // The only newer version that can run is the canary.
-    if !stable.spec.options.private_versions || function.version >= stable.version {
+    if function.version >= stable.version || !principal.is_outsider_of(&function.namespace) {
         return Ok(());
     }
-    let code = match principal {
-        Principal::Admin | Principal::System => return Ok(()),
-        Principal::ApiKey { namespace, .. } if *namespace == function.namespace => return Ok(()),
-        Principal::ApiKey { .. } | Principal::Jwt { .. } | Principal::Operator { .. } => {
-            ErrorCode::Forbidden
-        }
-        Principal::Anonymous => ErrorCode::Unauthorized,
+    let code = if *principal == Principal::Anonymous {
+        ErrorCode::Unauthorized
+    } else {
+        ErrorCode::Forbidden
     };
     let message = format!(
-        "older versions of function {:?} are private: an API key of its namespace is required",
+        "older versions of function {:?} need an API key of its namespace: call it without @VERSION",
         function.name
     );
     Err(ApiError::new(code, message))

@@ -106,6 +106,9 @@ pub enum FunctionCommand {
         /// The version to roll back to [default: the previous version; each repetition goes further back]
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         version: Option<u64>,
+        /// Also if that version admits callers whom the current one rejects, for example by being public
+        #[arg(long)]
+        widen_access: bool,
     },
     /// Compare a running canary with the stable version, or change its share of clients
     Canary {

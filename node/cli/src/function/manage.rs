@@ -227,7 +227,12 @@ fn previous(versions: &[FunctionInfo]) -> Option<u64> {
     None
 }
 
-pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<()> {
+pub async fn rollback(
+    app: &mut App,
+    name: &str,
+    to: Option<u64>,
+    widen_access: bool,
+) -> Result<()> {
     let name = parse_name(name)?;
     let client = app.client()?;
     let version = match to {
@@ -244,7 +249,10 @@ pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<()> 
         }
     };
     let path = ["functions", name.as_str(), "rollback"];
-    let body = RollbackRequest { version };
+    let body = RollbackRequest {
+        version,
+        widen_access,
+    };
     let rolled_back = client.post(&path, &body).await;
     let response = advice::on_conflict(&client, &[name.as_str()], rolled_back).await?;
     if app.out.json() {

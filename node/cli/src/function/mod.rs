@@ -70,7 +70,11 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
         FunctionCommand::Download { name, dir } => download::run(app, &name, dir).await,
         FunctionCommand::Logs(args) => logs::run(app, args).await,
         FunctionCommand::Versions { name, values } => versions::run(app, &name, values).await,
-        FunctionCommand::Rollback { name, version } => manage::rollback(app, &name, version).await,
+        FunctionCommand::Rollback {
+            name,
+            version,
+            widen_access,
+        } => manage::rollback(app, &name, version, widen_access).await,
         FunctionCommand::Canary { name, percent } => canary::run(app, &name, percent).await,
         FunctionCommand::Promote { name } => canary::end(app, &name, "promote").await,
         FunctionCommand::Abort { name } => canary::end(app, &name, "abort").await,

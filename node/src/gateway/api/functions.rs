@@ -223,9 +223,10 @@ impl Api {
         let FunctionRef { name, version, .. } = FunctionRef::parse(call.capture(0))?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         let requested = match version {
-            Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => {
-                RollbackRequest { version }
-            }
+            Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => RollbackRequest {
+                version,
+                widen_access: false,
+            },
             _ => parse_json("rollback", &body)?,
         };
         if version.is_some_and(|version| version != requested.version) {
@@ -242,7 +243,7 @@ impl Api {
                 &call.request_id,
                 &namespace,
                 &name,
-                requested.version,
+                &requested,
                 &call.principal,
             )
             .await?;

@@ -52,18 +52,10 @@ fn copies(node: &Node) -> Vec<PathBuf> {
 }
 
 async fn expect_site(node: &Node, tenant: &Tenant, version: &str, page: &str) {
-    assert_eq!(
-        visit(node, tenant, &format!("site{version}/page.txt"))
-            .await
-            .text(),
-        page
-    );
-    assert!(
-        visit(node, tenant, &format!("site{version}/large.txt"))
-            .await
-            .text()
-            == large()
-    );
+    let owner = node.client_for(tenant);
+    let site = format!("/v1/invoke/{}/site{version}", tenant.namespace);
+    assert_eq!(owner.get(&format!("{site}/page.txt")).await.text(), page);
+    assert!(owner.get(&format!("{site}/large.txt")).await.text() == large());
 }
 
 #[tokio::test(flavor = "multi_thread")]

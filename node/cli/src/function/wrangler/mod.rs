@@ -112,7 +112,6 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         "client_ip_header": true,
         "stream_request": true,
         "long_requests": !sets_timeout(overrides, environment),
-        "private_versions": !settings.preview_urls,
         "asset_routing": assets::routing(config)?,
         "d1_database": d1::name(config)?,
         "durable_objects": classes.names,

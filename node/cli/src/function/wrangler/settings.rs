@@ -18,7 +18,6 @@ pub struct Settings {
     pub compatibility_date: Option<String>,
     pub compatibility_flags: Vec<String>,
     pub workers_dev: Option<bool>,
-    pub preview_urls: bool,
     pub route: Option<IgnoredAny>,
     pub routes: Vec<IgnoredAny>,
     pub triggers: Triggers,

@@ -142,20 +142,6 @@ fn a_value_of_the_wrong_type_is_named() {
 }
 
 #[test]
-fn old_versions_are_private_without_preview_urls() {
-    for (line, expected) in [
-        ("", true),
-        ("preview_urls = false", true),
-        ("preview_urls = true", false),
-    ] {
-        let dir = directory(&[("wrangler.toml", &format!("name = 'a'\n{line}"))]);
-        let config = Config::find(dir.path(), None).unwrap().unwrap();
-        let manifest = manifest(&config, "", None).unwrap();
-        assert_eq!(manifest.spec.options.private_versions, expected, "{line}");
-    }
-}
-
-#[test]
 fn requests_stream_and_are_long_unless_function_yaml_says_otherwise() {
     // The timeout that a consumer gets by default is not an explicit one.
     let text = "name = 'a'\nqueues.consumers = [{ queue = 'jobs' }]";
