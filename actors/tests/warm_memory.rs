@@ -71,6 +71,7 @@ async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
         input: Bytes::new(),
         memory: None,
         slow_lane: Arc::default(),
+        event_guard: Default::default(),
         activity: None,
         long_requests: None,
         connections: None,

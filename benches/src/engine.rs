@@ -111,6 +111,7 @@ impl Engine {
             input,
             memory: None,
             slow_lane: Arc::clone(&self.slow_lane),
+            event_guard: Default::default(),
             activity: None,
             long_requests: None,
             connections: None,

@@ -2,7 +2,7 @@
 //!
 //! No `match` on [`InvocationKind`] has a wildcard, so a new kind does not compile until every rule covers it.
 
-use crate::invocation::Trigger;
+use crate::invocation::{Lineage, Trigger};
 
 /// A way to run code. It is neither stored nor sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,6 +104,17 @@ impl InvocationKind {
             self,
             Self::SocketOpen | Self::SocketMessage | Self::SocketClose
         )
+    }
+
+    /// Whether a client chose the input, and not a trigger or a function. A service call may pass a request on.
+    #[inline]
+    pub fn has_client_input(self, trigger: Trigger, lineage: Lineage) -> bool {
+        let is_direct = lineage.call_depth == 0
+            && matches!(
+                trigger,
+                Trigger::Http | Trigger::Websocket | Trigger::Function
+            );
+        is_direct || self == Self::ServiceCall
     }
 
     /// The kind of an invocation that comes from the event queue.

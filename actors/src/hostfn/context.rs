@@ -5,6 +5,7 @@ use std::time::Instant;
 use wasmtime::Caller;
 
 use super::bytes::{name, return_bytes};
+use crate::runtime::EventGuard;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -37,6 +38,7 @@ fn time_left(caller: &mut Caller<'_, Guest>) -> i64 {
 }
 
 async fn caller_wallet(mut caller: Caller<'_, Guest>) -> HostResult {
+    caller.data_mut().event_guard = EventGuard::Open;
     if !caller.data().in_call {
         return Ok(0);
     }
@@ -46,6 +48,7 @@ async fn caller_wallet(mut caller: Caller<'_, Guest>) -> HostResult {
 }
 
 async fn caller_jwt_subject(mut caller: Caller<'_, Guest>) -> HostResult {
+    caller.data_mut().event_guard = EventGuard::Open;
     if !caller.data().in_call {
         return Ok(0);
     }
@@ -54,6 +57,7 @@ async fn caller_jwt_subject(mut caller: Caller<'_, Guest>) -> HostResult {
 }
 
 async fn caller_claim(mut caller: Caller<'_, Guest>, key: Slice) -> HostResult {
+    caller.data_mut().event_guard = EventGuard::Open;
     let Some(claim) = name(&mut caller, "get_caller_claim", key) else {
         return Ok(0);
     };
@@ -74,6 +78,7 @@ async fn request_id(mut caller: Caller<'_, Guest>) -> HostResult {
 
 /// The HTTP request that started the function, as JSON; nothing for a message, a schedule or another function.
 async fn http_request(mut caller: Caller<'_, Guest>) -> HostResult {
+    caller.data_mut().event_guard.asked_for_request();
     let http = caller.data().http_request.as_ref();
     match http.and_then(|http| http.request.clone()) {
         Some(request) if caller.data().in_call => {

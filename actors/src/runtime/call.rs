@@ -12,11 +12,11 @@ use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::timing::Timing;
 use orama_proto::{RequestId, Timestamp};
 
-use super::HttpExchange;
 use super::request_body::BodyError;
 use super::slices::{Activity, SlowLane};
 use super::time_limit::{LongRequestLimit, LongRequests};
 use super::waiting::{ConnectionLimit, Connections};
+use super::{EventGuard, HttpExchange};
 use crate::budget::Reservation;
 
 pub struct Call {
@@ -33,6 +33,7 @@ pub struct Call {
     pub http_request: Option<Arc<HttpExchange>>,
     /// The input, which the guest reads from stdin.
     pub input: Bytes,
+    pub event_guard: EventGuard,
     /// Memory that is reserved for the guest. Without it, only the function's own limit counts.
     pub memory: Option<Arc<Reservation>>,
     /// The slow lane of this worker thread, which a guest needs for every slice after its first few.

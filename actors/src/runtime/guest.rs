@@ -27,6 +27,7 @@ use super::operations::Operations;
 use super::output::{DETAIL_MAX_BYTES, LineStream, Log, Output};
 use super::request_body::RequestBody;
 use super::reuse::Mailbox;
+use super::event_guard::EventGuard;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
 use super::waiting::{Connections, Sleeper};
@@ -143,6 +144,7 @@ pub(crate) struct Guest {
 
     pub(crate) stdin: Bytes,
     pub(crate) stdin_read: usize,
+    pub(crate) event_guard: EventGuard,
     pub(crate) stdout: Stdout,
     /// The size of the result that a reactor returned, also when it is too large.
     pub(crate) returned: u64,
@@ -337,6 +339,7 @@ impl Guest {
             wants_env: false,
             stdin: call.input,
             stdin_read: 0,
+            event_guard: call.event_guard,
             stdout,
             returned: 0,
             http: None,

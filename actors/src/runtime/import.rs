@@ -152,6 +152,11 @@ macro_rules! import {
     (@clears errno) => { false };
     (@clears never) => { false };
 
+    (@acts waits) => { true };
+    (@acts ticket) => { true };
+    (@acts own_state) => { false };
+    (@acts no_effect) => { false };
+
     (@waits waits) => { true };
     (@waits ticket) => { false };
     (@waits own_state) => { false };
@@ -208,6 +213,9 @@ macro_rules! import {
                     move |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, ($($arg,)*): ($($ty,)*)| {
                         if import!(@clears $failure) {
                             caller.data_mut().last_error = None;
+                        }
+                        if import!(@acts $gate) && let Err(stop) = caller.data_mut().check_event_guard() {
+                            return Box::new(async { Err(stop) });
                         }
                         if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
                             return Box::new(async { Ok(Default::default()) });

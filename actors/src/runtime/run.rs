@@ -291,6 +291,10 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         Ok(returned) => (returned, Ok(())),
         Err(failure) => (None, classify(failure, guest)),
     };
+    let result = result.and_then(|()| {
+        let checked = guest.check_event_guard();
+        checked.or_else(|stop| classify(Failure::Run(stop), guest))
+    });
     let result = match result {
         Err(error) if guest.has_responded => {
             let line = format!("the background work failed after the response: {error}");

@@ -209,6 +209,13 @@ impl MetaStore {
         triggers
     }
 
+    pub fn has_topic_trigger(&self, namespace: &Namespace, function: &FunctionName) -> bool {
+        self.read_namespace(namespace, |contents| {
+            let mut all = contents.triggers.values();
+            all.any(|it| it.topics.is_some() && it.record.function == *function)
+        })
+    }
+
     /// The triggers whose pattern matches a topic.
     pub fn triggers_on(&self, namespace: &Namespace, topic: &Topic) -> Vec<Arc<Trigger>> {
         self.read_namespace(namespace, |contents| {

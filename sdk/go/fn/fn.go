@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 
 	"orama/fn/internal/input"
 )
@@ -113,6 +114,7 @@ func callHandler[In, Out any](
 			return nil, invalidInput(err)
 		}
 	}
+	rejectForgedEvent(reflect.ValueOf(&in), false)
 	out, err := handler(in)
 	if err != nil {
 		return nil, err
@@ -167,6 +169,7 @@ func ParseJSON(input []byte, into any) error {
 	if err := unmarshal(input, into); err != nil {
 		return invalidInput(err)
 	}
+	rejectForgedEvent(reflect.ValueOf(into), false)
 	return nil
 }
 

@@ -26,6 +26,10 @@ func cachePutIfAbsent(key unsafe.Pointer, keyLen uint32, value unsafe.Pointer, v
 	return uint32(onNode("cache_put_if_absent", at(key, keyLen), at(value, valueLen), ttl).Number)
 }
 
+func checkEvent() {
+	inTest("check_event")
+}
+
 func checkPassword(password unsafe.Pointer, passwordLen uint32, hash unsafe.Pointer, hashLen uint32) uint32 {
 	return uint32(onNode("check_password", at(password, passwordLen), at(hash, hashLen)).Number)
 }

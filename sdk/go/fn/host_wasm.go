@@ -19,6 +19,9 @@ func cachePut(key unsafe.Pointer, keyLen uint32, value unsafe.Pointer, valueLen 
 //go:wasmimport env cache_put_if_absent
 func cachePutIfAbsent(key unsafe.Pointer, keyLen uint32, value unsafe.Pointer, valueLen uint32, ttl int64) uint32
 
+//go:wasmimport env check_event
+func checkEvent()
+
 //go:wasmimport env check_password
 func checkPassword(password unsafe.Pointer, passwordLen uint32, hash unsafe.Pointer, hashLen uint32) uint32
 

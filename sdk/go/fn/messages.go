@@ -9,9 +9,11 @@ import (
 // Event is the input of a function invoked by a pub/sub trigger:
 //
 //	fn.Handle(func(event fn.Event[Invite]) (any, error) { … event.Data.Callee … })
+//
+// A caller without a key of the namespace gets 403 from a function that decodes its input into an Event.
 type Event[Data any] struct {
 	// ID stays the same when the event is redelivered, for example after a failure.
-	ID    string `json:"event_id"`
+	ID    string `json:"event_id" orama:"event"`
 	Topic string `json:"topic"`
 	// Data is the decoded message if that is JSON, and otherwise its text. It is empty for a binary message.
 	// With Handle, Event[json.RawMessage] accepts every message.
@@ -26,6 +28,31 @@ type Event[Data any] struct {
 	Timestamp int64 `json:"timestamp"`
 	// Sender is the end user who published the message. It is empty if an API key or a function did.
 	Sender string `json:"sender"`
+}
+
+// rejectForgedEvent ends the invocation if its decoded input is an Event from a caller without a key. A struct that
+// embeds an Event may also serve requests, as long as these leave the Event empty.
+func rejectForgedEvent(input reflect.Value, isEmbedded bool) {
+	if isEmbedded && input.IsZero() {
+		return
+	}
+	for input.Kind() == reflect.Ptr {
+		if input.IsNil() {
+			input = reflect.New(input.Type().Elem())
+		}
+		input = input.Elem()
+	}
+	if input.Kind() != reflect.Struct {
+		return
+	}
+	for i := 0; i < input.NumField(); i++ {
+		// The tag also marks a type that is defined as an Event, which has none of its methods.
+		if field := input.Type().Field(i); field.Tag.Get("orama") == "event" {
+			checkEvent()
+		} else if field.Anonymous {
+			rejectForgedEvent(input.Field(i), true)
+		}
+	}
 }
 
 // completeEvent sets the Bytes of an Event that was decoded from the envelope. An UnmarshalJSON method would take over

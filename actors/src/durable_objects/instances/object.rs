@@ -282,6 +282,7 @@ impl ObjectTask {
             input: Bytes::new(),
             memory: Some(Arc::clone(&memory)),
             slow_lane: self.invoker.slow_lane(),
+            event_guard: Default::default(),
             activity: Some(activity),
             long_requests: None,
             connections: None,

@@ -20,6 +20,7 @@ use super::bodies::BodyMemory;
 use super::confirm::{CONFIRM_TIMEOUT, Confirmations};
 use super::cross_origin;
 use super::failures;
+use super::forged_events;
 use super::measure::{SUSPICIOUS_DURATION, Turn};
 use super::metrics::Metrics;
 use super::modules::Modules;
@@ -326,6 +327,7 @@ impl Invoker {
                 lineage: request.lineage,
                 http_request: request.exchange_for(&module),
                 input: input.clone(),
+                event_guard: forged_events::guard(&*self.catalog, request, &module, &input),
                 memory,
                 slow_lane: Arc::clone(&worker.slow_lane),
                 activity: None,

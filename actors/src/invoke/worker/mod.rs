@@ -8,6 +8,7 @@ mod confirm;
 mod cross_origin;
 mod durable_objects;
 mod failures;
+mod forged_events;
 mod forward;
 mod invoke;
 mod long_requests;

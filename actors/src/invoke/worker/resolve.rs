@@ -23,6 +23,8 @@ pub(crate) trait Catalog: Send + Sync + 'static {
     /// Whether such a version exists that is not deleted, active or not.
     fn exists(&self, namespace: &Namespace, name: &FunctionName, version: Option<u64>) -> bool;
 
+    fn has_topic_trigger(&self, namespace: &Namespace, name: &FunctionName) -> bool;
+
     /// See [`MetaStore::confirm`]. The error message is only logged.
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
 }
@@ -39,6 +41,10 @@ impl Catalog for MetaStore {
 
     fn exists(&self, namespace: &Namespace, name: &FunctionName, version: Option<u64>) -> bool {
         self.function(namespace, name, version).is_some()
+    }
+
+    fn has_topic_trigger(&self, namespace: &Namespace, name: &FunctionName) -> bool {
+        Self::has_topic_trigger(self, namespace, name)
     }
 
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>> {

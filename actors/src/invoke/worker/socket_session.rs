@@ -239,6 +239,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
         input: input.clone(),
         memory: None,
         slow_lane: Arc::clone(&invoker.workers.here().slow_lane),
+        event_guard: Default::default(),
         activity: None,
         long_requests: None,
         connections: None,

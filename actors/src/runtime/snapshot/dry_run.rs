@@ -478,6 +478,7 @@ pub(crate) fn anonymous_call(name: &FunctionName) -> Result<Call, String> {
         input: INPUT.into(),
         memory: None,
         slow_lane: Arc::default(),
+        event_guard: Default::default(),
         activity: None,
         long_requests: None,
         connections: None,

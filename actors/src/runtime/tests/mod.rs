@@ -152,6 +152,7 @@ pub(crate) fn call(input: &[u8], lane: Arc<SlowLane>) -> Call {
         input: Bytes::copy_from_slice(input),
         memory: None,
         slow_lane: lane,
+        event_guard: Default::default(),
         activity: None,
         long_requests: None,
         connections: None,

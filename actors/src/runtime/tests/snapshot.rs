@@ -64,9 +64,13 @@ async fn reactor_snapshot_starts_after_initialization() {
     }
     // A version whose memory limit is below the snapshot's size starts from the beginning.
     let mut function = (*node.call(b"").function).clone();
-    assert!(module.count_start(&function).0.is_some());
+    let snapshot = |function: &FunctionVersion| {
+        node.runtime
+            .snapshot_for(&module, &Arc::new(function.clone()))
+    };
+    assert!(snapshot(&function).is_some());
     function.spec.memory_limit_mb = 0;
-    assert!(module.count_start(&function).0.is_none());
+    assert!(snapshot(&function).is_none());
 }
 
 #[tokio::test]
@@ -126,8 +130,10 @@ async fn transient_snapshot_failure_is_retried() {
         .take_snapshot(&module, &program, missing_blob)
         .await;
     assert!(matches!(start, Start::Plain(_)), "{start:?}");
-    let mut calls = 1;
-    while !module.count_start(&function).1 {
+    let mut requests = node.runtime.snapshot_requests().unwrap();
+    let mut calls = 0;
+    while requests.try_recv().is_err() {
+        node.runtime.snapshot_for(&module, &function);
         calls += 1;
     }
     assert_eq!(calls, 100_000);

@@ -7,7 +7,8 @@ use crate::host::{
 use crate::{base64, object, Error, Json, Result};
 
 /// The input of a function invoked by a pub/sub trigger. With the `serde` feature, the payload may have any type:
-/// `typed::handle(|event: Event<Invite>| …)`.
+/// `typed::handle(|event: Event<Invite>| …)`. A caller without a key of the namespace gets 403 from a function that
+/// converts its input to an `Event`.
 ///
 /// ```no_run
 /// # use orama_fn::{Event, Json};
@@ -39,6 +40,7 @@ pub struct Event<Data = Json> {
 
 impl From<Json> for Event {
     fn from(input: Json) -> Self {
+        reject_forged_event();
         let text = |name: &str| input[name].as_str().unwrap_or_default().to_owned();
         let number = |name: &str| input[name].as_i64().unwrap_or_default();
         let id = text("event_id");
@@ -92,6 +94,9 @@ impl<'de, Data: serde::Deserialize<'de>> serde::Deserialize<'de> for Event<Data>
             sender: String,
         }
         let envelope = Envelope::deserialize(deserializer)?;
+        if IS_DECODING_INPUT.get() {
+            reject_forged_event();
+        }
         let base64 = envelope.data_base64.as_deref();
         let bytes = message_bytes(&envelope.event_id, base64, envelope.data_text.as_deref());
         if bytes.is_none() && base64.is_some() {
@@ -113,6 +118,17 @@ impl<'de, Data: serde::Deserialize<'de>> serde::Deserialize<'de> for Event<Data>
 thread_local! {
     /// The input of the invocation, if it is a message. Parsing loses the spaces and the digits of its `data`.
     static ENVELOPE: RefCell<Option<String>> = const { RefCell::new(None) };
+    /// Whether a typed handler's input is being decoded, and not an event that the function has stored.
+    #[cfg(feature = "serde")]
+    pub(crate) static IS_DECODING_INPUT: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+/// Ends the invocation if its input comes from a caller without a key. A native test may pass any event.
+fn reject_forged_event() {
+    if cfg!(target_family = "wasm") {
+        // SAFETY: it takes no pointer.
+        unsafe { crate::host::check_event() };
+    }
 }
 
 pub(crate) fn keep_envelope(input: &[u8]) {

@@ -22,6 +22,7 @@ use serde::Serialize;
 
 use self::encoding::Format;
 use crate::db::{self, Arg, Row};
+use crate::messages::IS_DECODING_INPUT;
 use crate::objects::FromJson;
 use crate::{Error, Json, Result};
 
@@ -81,11 +82,13 @@ fn with_types<In: DeserializeOwned, Out: Serialize, E: Display>(
     input: &[u8],
     handler: impl FnOnce(In) -> std::result::Result<Out, E>,
 ) -> std::result::Result<Vec<u8>, String> {
+    IS_DECODING_INPUT.set(true);
     let read = if input.is_empty() {
         serde_json::from_str("null").or_else(|_| serde_json::from_str("{}"))
     } else {
         format.decode(input)
     };
+    IS_DECODING_INPUT.set(false);
     let input = read.map_err(|e| {
         crate::fail(
             400,

@@ -60,6 +60,9 @@ impl Catalog for Shared {
     fn exists(&self, namespace: &Namespace, name: &FunctionName, version: Option<u64>) -> bool {
         self.0.find(namespace, name, version).is_some()
     }
+    fn has_topic_trigger(&self, _: &Namespace, _: &FunctionName) -> bool {
+        false
+    }
     fn confirm(&self, _: Instant) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             self.0.confirms.fetch_add(1, Ordering::SeqCst);

@@ -120,7 +120,9 @@ impl Invocation {
             ("get_caller_wallet" | "get_caller_jwt_subject", _) => bytes(&self.caller.subject),
             ("get_ws_client_id", _) => bytes(&self.caller.socket),
             ("get_request_id", _) => bytes(&self.request_id),
-            ("get_http_request" | "get_trigger" | "next_invocation", _) => number(0),
+            ("get_http_request" | "get_trigger" | "check_event" | "next_invocation", _) => {
+                number(0)
+            }
             ("test_env", _) => bytes(serde_json::to_vec(&self.variables)?),
             ("test_effects", _) => bytes(serde_json::to_vec(&self.effects)?),
             ("workflow_step", [request, payload]) => bytes(

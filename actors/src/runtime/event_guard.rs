@@ -1,0 +1,62 @@
+//! Keeps a handler of events from acting on a request that only looks like an event.
+//!
+//! An event is a compiled function's ordinary input, which any caller can imitate. So a guest with such input from a
+//! caller without a key must ask what started it, or who calls it, before it has an effect or a result.
+
+use orama_proto::invocation::LogLevel;
+
+use super::failure::Stop;
+use super::guest::Guest;
+
+const FORBIDDEN: i32 = 403;
+/// All that the caller learns.
+const RESPONSE: &[u8] = b"\nthis input is not accepted from this caller\n";
+const HAS_NOT_ASKED: &str = "rejected a request without an API key, because its input looks like an event and the \
+    function has a topic trigger. To serve such requests, first check the trigger (fn.Trigger or trigger()) or the caller";
+
+/// Whether a guest still has to ask.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum EventGuard {
+    #[default]
+    Open,
+    /// A compiled function has not asked yet.
+    Program,
+    /// A script's engine has not chosen the handler yet, for which it asks too.
+    Engine,
+    /// A script has not asked yet.
+    Script,
+}
+
+impl EventGuard {
+    pub(crate) fn asked_for_trigger(&mut self) {
+        *self = match self {
+            Self::Engine => Self::Script,
+            Self::Open | Self::Program | Self::Script => Self::Open,
+        };
+    }
+
+    /// In a script, only the engine reads the request of a handler that takes JSON.
+    pub(crate) fn asked_for_request(&mut self) {
+        if *self == Self::Program {
+            *self = Self::Open;
+        }
+    }
+}
+
+impl Guest {
+    /// Stops a guest that is about to act, and has not asked.
+    pub(crate) fn check_event_guard(&mut self) -> wasmtime::Result<()> {
+        if self.event_guard == EventGuard::Open {
+            return Ok(());
+        }
+        Err(self.reject_forged_event(HAS_NOT_ASKED))
+    }
+
+    /// Ends the invocation with 403. Only the function's log has the cause.
+    pub(crate) fn reject_forged_event(&mut self, cause: &str) -> wasmtime::Error {
+        self.event_guard = EventGuard::Open;
+        self.log.push_bytes(LogLevel::Warn, cause.as_bytes());
+        self.stderr.write(RESPONSE, &mut self.log);
+        Stop::Exit(FORBIDDEN).into()
+    }
+}
