@@ -15,6 +15,7 @@ mod operators;
 mod signing_keys;
 pub(crate) mod tokens;
 mod topic_access;
+mod wallet_claims;
 mod wallet_sessions;
 mod wallet_sign_in;
 
@@ -28,6 +29,7 @@ pub use identity::{TokenGrant, TokenRevoked, mask_key};
 pub use key_revocation::{KeySelector, RevokeKey, revoke_all_advice};
 pub use tokens::EndUsers;
 pub use topic_access::TopicUse;
+pub use wallet_claims::CLAIMS_PROVIDER;
 pub use wallet_sign_in::SignInSite;
 
 use crate::database::Sql;

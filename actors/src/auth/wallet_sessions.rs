@@ -44,6 +44,9 @@ const END_IF_REUSED: &str = "UPDATE orama_wallet_sessions SET generation = -1, e
 const ROTATE: &str = "UPDATE orama_wallet_sessions \
     SET generation = ?2 + 1, expires_at = CASE generation WHEN ?2 THEN ?4 ELSE expires_at END \
     WHERE id = ?1 AND generation IN (?2, ?2 + 1) AND expires_at > ?3 RETURNING wallet";
+/// Finds the rows that [`ROTATE`] would, and changes nothing.
+const FIND: &str = "UPDATE orama_wallet_sessions SET generation = generation \
+    WHERE id = ?1 AND expires_at > ?3 AND (generation = ?2 OR generation = ?2 + 1 AND expires_at > ?4) RETURNING wallet";
 const END_ONE: &str = "UPDATE orama_wallet_sessions SET generation = -1, expires_at = ?2 \
     WHERE id = ?1 AND generation >= 0";
 const END_ALL: &str = "UPDATE orama_wallet_sessions SET generation = -1, expires_at = ?2 \
@@ -57,6 +60,11 @@ pub(super) enum RefreshOutcome {
     Reused,
     /// The session had ended before.
     Ended,
+}
+
+#[derive(Deserialize)]
+struct Row {
+    wallet: String,
 }
 
 /// The sessions of one namespace.
@@ -77,11 +85,17 @@ impl Sessions<'_> {
             .is_some_and(|inserted| inserted.rows_affected == 1))
     }
 
+    /// The wallet of a session that this token can refresh.
+    pub(super) async fn wallet(&self, token: &RefreshToken) -> Result<Option<String>, ApiError> {
+        let grace_expiry = in_secs(SESSION_TTL_SECS - GRACE_SECS);
+        let arguments = params![&token.session, token.generation, in_secs(0), grace_expiry];
+        let results = self.write(vec![exec_op(FIND, arguments)]).await?;
+        let rows = results.last().map_or(Ok(Vec::new()), returned_rows::<Row>);
+        let mut rows = rows.map_err(|error| database::api_error(&error))?;
+        Ok(rows.pop().map(|row| row.wallet))
+    }
+
     pub(super) async fn refresh(&self, token: &RefreshToken) -> Result<RefreshOutcome, ApiError> {
-        #[derive(Deserialize)]
-        struct Row {
-            wallet: String,
-        }
         let session = &token.session;
         let generation = token.generation;
         let kept_until = in_secs(REVOKED_RETENTION_SECS);

@@ -3,34 +3,24 @@
 //! Anyone can create a wallet, and an end user's token can invoke functions that are not public. Wallet sign-in is
 //! therefore disabled until the namespace's owner enables it.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
-
-use orama_proto::api::CreateTokenRequest;
+use orama_proto::api::TokenResponse;
 use orama_proto::api::auth::{
-    Challenge, ChallengeRequest, LogoutRequest, VerifyRequest, WalletSession, WalletSettings,
+    Challenge, ChallengeRequest, LogoutRequest, SetWalletsRequest, VerifyRequest, WalletSession,
+    WalletSettings,
 };
-use orama_proto::invocation::{Lineage, Principal, Trigger};
-use orama_proto::invocation_kind::InvocationKind;
-use orama_proto::log_limiter::LogLimiter;
-use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
-use serde_json::json;
+use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
 
 use super::Auth;
 use super::access_rules::{Rule, rules};
 use super::identity::{RefreshToken, SignInMessage, Wallet};
 use super::wallet_sessions::{RefreshOutcome, Sessions};
 use crate::database::SqlCaller;
-use crate::invoke::Invoke;
 
 const NONCE_TTL_SECS: u64 = 5 * 60;
 /// The maximum number of domains per namespace, and the maximum length of a domain.
 const DOMAINS_MAX: usize = 16;
 const DOMAIN_MAX_BYTES: usize = 260;
-/// If the namespace has a function with this name, it provides the custom claims of a wallet's tokens.
-const CLAIMS_PROVIDER: &str = "auth-claims-provider";
-const CLAIMS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Rule for WalletSettings {
     const PREFIX: &str = "wallets.";
@@ -61,15 +51,27 @@ impl Auth {
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
-        settings: &WalletSettings,
-    ) -> Result<(), ApiError> {
-        let domains = &settings.domains;
+        request: SetWalletsRequest,
+    ) -> Result<WalletSettings, ApiError> {
+        let SetWalletsRequest {
+            enabled,
+            domains,
+            any_site,
+        } = request;
+        if enabled && domains.is_empty() != any_site {
+            return Err(ApiError::validation(
+                "wallet sign-in needs either domains (--domain), or any_site (--any-site), with which a phishing site \
+                 can ask a user to sign in too",
+            ));
+        }
         if domains.len() > DOMAINS_MAX || !domains.iter().all(|domain| is_domain(domain)) {
             return Err(ApiError::validation(format!(
-                "domains must be at most {DOMAINS_MAX} hosts such as shop.example or localhost:3000"
+                "domains must be hosts without a scheme or path, such as shop.example or localhost:3000, and at most {DOMAINS_MAX}"
             )));
         }
-        self.put_rule(request_id, namespace, settings).await
+        let settings = WalletSettings { enabled, domains };
+        self.put_rule(request_id, namespace, &settings).await?;
+        Ok(settings)
     }
 
     /// Makes a nonce and the message to sign.
@@ -168,6 +170,8 @@ impl Auth {
             return Err(unauthorized("the signature is not this wallet's"));
         }
         let subject = wallet.subject();
+        // This comes first, so that its failure leaves the nonce unused.
+        let token = self.access_token(request_id, &namespace, &subject).await?;
         let sessions = self.sessions(request_id, &namespace);
         if !sessions.begin(&decoded.session, &subject).await? {
             return Err(unauthorized(
@@ -181,7 +185,7 @@ impl Auth {
         };
         Ok(WalletSession {
             nonce: Some(nonce.to_owned()),
-            ..self.session_tokens(request_id, &first, subject).await?
+            ..self.session_tokens(token, &first, subject)?
         })
     }
 
@@ -193,10 +197,27 @@ impl Auth {
     ) -> Result<WalletSession, ApiError> {
         let mut token = self.refresh_token(text).await?;
         let sessions = self.sessions(request_id, &token.namespace);
+        // This comes first, so that its failure leaves the refresh token valid. A reused token goes on to end its session.
+        let mut access = None;
+        if self.has_claims_provider(&token.namespace)
+            && let Some(wallet) = sessions.wallet(&token).await?
+        {
+            access = Some(
+                self.access_token(request_id, &token.namespace, &wallet)
+                    .await?,
+            );
+        }
         match sessions.refresh(&token).await? {
             RefreshOutcome::Rotated(wallet) => {
+                let access = match access {
+                    Some(access) => access,
+                    None => {
+                        self.access_token(request_id, &token.namespace, &wallet)
+                            .await?
+                    }
+                };
                 token.generation = token.generation.saturating_add(1);
-                let session = self.session_tokens(request_id, &token, wallet).await?;
+                let session = self.session_tokens(access, &token, wallet)?;
                 // Otherwise, a refresh that overlaps a revocation would carry the session into the next epoch.
                 let is_still_valid = self.read_refresh_token(&token.namespace, text).is_some();
                 is_still_valid
@@ -283,31 +304,12 @@ impl Auth {
         }
     }
 
-    /// Issues the tokens of a session. If the claims provider fails, the sign-in succeeds without custom claims.
-    async fn session_tokens(
+    fn session_tokens(
         &self,
-        request_id: &RequestId,
+        token: TokenResponse,
         refresh: &RefreshToken,
         subject: String,
     ) -> Result<WalletSession, ApiError> {
-        static FAILURES: LogLimiter = LogLimiter::new();
-        let namespace = &refresh.namespace;
-        let issue = |custom| {
-            let request = CreateTokenRequest {
-                subject: subject.clone(),
-                custom,
-                expires_in: None,
-            };
-            self.issue_token(namespace, None, request)
-        };
-        let claims = self.provided_claims(request_id, namespace, &subject).await;
-        let token = claims.and_then(issue).or_else(|error| {
-            if FAILURES.due() {
-                let code = error.code.as_str();
-                tracing::warn!(%request_id, %namespace, code, "{CLAIMS_PROVIDER} gave no usable claims");
-            }
-            issue(BTreeMap::new())
-        })?;
         Ok(WalletSession {
             api_key: token.access_token.clone(),
             access_token: token.access_token,
@@ -320,43 +322,6 @@ impl Auth {
             nonce: None,
             signature_verified: true,
         })
-    }
-
-    async fn provided_claims(
-        &self,
-        request_id: &RequestId,
-        namespace: &Namespace,
-        wallet: &str,
-    ) -> Result<BTreeMap<String, String>, ApiError> {
-        let name = FunctionName::parse(CLAIMS_PROVIDER)?;
-        if self.meta.resolve(namespace, &name, None).is_none() {
-            return Ok(BTreeMap::new());
-        }
-        let input = json!({"wallet": wallet, "namespace": namespace}).to_string();
-        let invocation = Box::pin(self.invoker.invoke(Invoke {
-            request_id: request_id.clone(),
-            namespace: namespace.clone(),
-            name,
-            version: None,
-            canary: None,
-            principal: Arc::new(Principal::System),
-            kind: InvocationKind::Request,
-            trigger: Trigger::Http,
-            lineage: Lineage::ROOT,
-            http_request: None,
-            http_summary: None,
-            input: input.into(),
-            repeatable: true,
-        }));
-        let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invocation)
-            .await
-            .map_err(|_| ApiError::new(ErrorCode::Timeout, "it took too long"))??;
-        let claims: BTreeMap<String, serde_json::Value> = serde_json::from_slice(&completed.output)
-            .map_err(|_| ApiError::validation("it did not return an object"))?;
-        let strings = claims
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
-        Ok(strings.collect())
     }
 }
 

@@ -1,7 +1,7 @@
 //! `orama auth wallets …` and `orama auth issuers …`: end-user authentication with wallets and OIDC providers.
 
 use clap::Subcommand;
-use orama_proto::api::auth::{Issuer, IssuerList, WalletSettings};
+use orama_proto::api::auth::{Issuer, IssuerList, SetWalletsRequest, WalletSettings};
 use reqwest::Method;
 
 use super::App;
@@ -14,9 +14,12 @@ use super::table::Table;
 pub enum WalletsCommand {
     /// Enable wallet sign-in: anyone with a wallet can sign in and invoke all non-internal functions
     On {
-        /// Accept only sign-in messages for this host, such as shop.example; may be repeated
+        /// Accept only sign-in messages for this host, such as shop.example; may be repeated, and replaces the earlier list
         #[arg(long = "domain", value_name = "HOST")]
         domains: Vec<String>,
+        /// Accept sign-ins that any site asks for, and signatures of the bare nonce, as Orama Network's first client sends
+        #[arg(long, conflicts_with = "domains")]
+        any_site: bool,
     },
     /// Disable wallet sign-in and token refresh
     Off,
@@ -57,13 +60,18 @@ pub enum IssuersCommand {
 pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<()> {
     let client = app.client()?;
     let path = ["auth", "wallets"];
-    let put = async |settings: WalletSettings| client.json(Method::PUT, &path, &settings).await;
+    let put = async |settings: SetWalletsRequest| client.json(Method::PUT, &path, &settings).await;
     let response = match command {
-        WalletsCommand::On { domains } => {
+        WalletsCommand::On { domains, any_site } => {
             let enabled = true;
-            put(WalletSettings { enabled, domains }).await?
+            put(SetWalletsRequest {
+                enabled,
+                domains,
+                any_site,
+            })
+            .await?
         }
-        WalletsCommand::Off => put(WalletSettings::default()).await?,
+        WalletsCommand::Off => put(SetWalletsRequest::default()).await?,
         WalletsCommand::Status => client.get(&path, &[]).await?,
     };
     app.out.response(&response, print_wallet_settings)

@@ -31,10 +31,23 @@ pub struct OpenTopicList {
 pub struct WalletSettings {
     /// Whether anyone with a wallet may sign in, and then invoke the functions that are not internal.
     pub enabled: bool,
-    /// The hosts of the web app, such as `shop.example`. If any are set, only EIP-4361 messages that name one of them
-    /// are accepted.
+    /// The hosts of the web app, such as `shop.example`. If there are none, any site may ask for a sign-in.
     #[serde(default)]
     pub domains: Vec<String>,
+}
+
+/// The body of `PUT /v1/auth/wallets`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetWalletsRequest {
+    /// Whether anyone with a wallet may sign in. This needs either `domains` or `any_site`.
+    pub enabled: bool,
+    /// The hosts of the web app, such as `shop.example`. Only EIP-4361 messages that name one of them are accepted.
+    #[serde(default)]
+    pub domains: Vec<String>,
+    /// Whether any site may ask a user for the signature, and a signature of the bare nonce is accepted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub any_site: bool,
 }
 
 /// The body of `POST /v1/auth/challenge`.

@@ -93,7 +93,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
         ("DELETE /v1/functions/secrets/hidden-7f3a", none.clone(), &["secret.delete NOT_FOUND"]),
         ("PUT /v1/auth/issuers", issuer, &["provider.set corp"]),
         ("DELETE /v1/auth/issuers/corp", none.clone(), &["provider.delete corp"]),
-        ("PUT /v1/auth/wallets", json!({"enabled": true}), &["wallets.set shop"]),
+        ("PUT /v1/auth/wallets", json!({"enabled": true, "any_site": true}), &["wallets.set shop"]),
         ("PUT /v1/pubsub/allowed", json!({"pattern": "news"}), &["topic.allow news"]),
         ("DELETE /v1/pubsub/allowed?pattern=news", none.clone(), &["topic.deny news"]),
         ("PUT /v1/push/config", json!({"expo_access_token": HIDDEN}), &["push.set shop"]),

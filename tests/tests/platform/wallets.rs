@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k256::ecdsa::SigningKey;
 use orama_proto::error::ErrorCode::{Forbidden, Unauthorized, ValidationFailed};
-use orama_tests::{Deploy, Node, Orama, Reply, guests};
+use orama_tests::{Deploy, Node, Orama, Reply, eventually, guests};
 use reqwest::Method;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
@@ -140,9 +140,11 @@ async fn wallet_sign_in_works_only_when_enabled() {
             .expect_error(Forbidden, &["orama auth wallets on"]);
     }
     let owner = Orama::for_tenant(&shop);
-    owner.ok(&["auth", "wallets", "on"]).await;
+    let unnamed = owner.run(&["auth", "wallets", "on"]).await.expect_code(1);
+    assert!(unnamed.stderr.contains("--any-site"), "{}", unnamed.all());
+    owner.ok(&["auth", "wallets", "on", "--any-site"]).await;
     Orama::for_tenant(&other)
-        .ok(&["auth", "wallets", "on"])
+        .ok(&["auth", "wallets", "on", "--any-site"])
         .await;
 
     for wallet in [&ada, &solana] {
@@ -280,7 +282,7 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
     let mut node = Node::start().await;
     let shop = node.tenant("shop").await;
     Orama::for_tenant(&shop)
-        .ok(&["auth", "wallets", "on"])
+        .ok(&["auth", "wallets", "on", "--any-site"])
         .await;
     let ada = Wallet::ethereum(1);
     let bob = Wallet::ethereum(2);
@@ -297,7 +299,31 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
         claims(&second),
         json!({"wallet": ada.address(), "namespace": "shop"})
     );
-    shop.deploy(provider(&guests::constant("no JSON"))).await;
+    // Its failure issues no token, and uses up neither the nonce nor the refresh token.
+    let signed = bob.signed_nonce(&node).await;
+    let rejects = r#"import { fail } from "orama"; export default () => fail(403, "banned");"#;
+    for (module, status) in [
+        (guests::constant("no JSON"), 503),
+        (guests::constant(r#"{"banned": true}"#), 503),
+        (guests::endless(), 503),
+        (guests::script(rejects), 403),
+    ] {
+        shop.deploy(provider(&module)).await;
+        assert_ne!(refresh(&node, &second).await.status, 200);
+        eventually(async || {
+            let reply = post(&node, "verify", &signed).await;
+            assert!(reply.text().contains("auth-claims-provider"), "{reply:?}");
+            (reply.status == status)
+                .then_some(())
+                .ok_or(format!("{reply:?}"))
+        })
+        .await;
+    }
+    let sql = json!({"sql": "SELECT max(generation) AS n FROM orama_wallet_sessions"});
+    let generations = shop.json(Method::POST, "/v1/rqlite/query", &sql).await;
+    assert_eq!(generations.json()["items"][0]["n"], 1);
+    shop.deploy(provider(&guests::constant("null"))).await;
+    post(&node, "verify", &signed).await.expect(200);
     node.crash_and_restart().await;
     let third = refresh(&node, &second).await.expect(200).json();
     assert_eq!(claims(&third), json!({}));
@@ -382,7 +408,10 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
 async fn sessions_survive_a_routine_rotation_but_no_retirement_or_revocation() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let enabled = json!({"enabled": true});
+    shop.json(Method::PUT, "/v1/auth/wallets", &json!({"enabled": true}))
+        .await
+        .expect_error(ValidationFailed, &["--domain", "--any-site"]);
+    let enabled = json!({"enabled": true, "any_site": true});
     shop.json(Method::PUT, "/v1/auth/wallets", &enabled)
         .await
         .expect(200);

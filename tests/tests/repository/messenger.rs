@@ -176,7 +176,7 @@ async fn every_member_gets_every_message_once_and_in_order() {
     .await;
     let owner = cluster.node(0).tenant("chat").await;
     let orama = Orama::for_tenant(&owner);
-    orama.ok(&["auth", "wallets", "on"]).await;
+    orama.ok(&["auth", "wallets", "on", "--any-site"]).await;
     orama
         .ok(&["push", "config", "set", "--ntfy-url", &ntfy.url])
         .await;

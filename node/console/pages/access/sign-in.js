@@ -80,11 +80,16 @@ export function walletsCard(view) {
       field(
         "Domains",
         input("domains", { value: domains.join(", "), placeholder: "shop.example" }),
-        "The hosts of your web app, separated by commas. Empty allows any.",
+        "The hosts of your web app, separated by commas.",
       ),
+      checkbox("any_site", "Instead of domains, let any site ask for a sign-in", enabled && !domains.length),
     ];
-    const save = (/** @type {Record<string, string>} */ { enabled, domains }) =>
-      view.api.put("/v1/auth/wallets", {}, { enabled: !!enabled, domains: domains.match(/[^\s,]+/g) ?? [] });
+    const save = (/** @type {Record<string, string>} */ { enabled, domains, any_site }) =>
+      view.api.put(
+        "/v1/auth/wallets",
+        {},
+        { enabled: !!enabled, domains: domains.match(/[^\s,]+/g) ?? [], any_site: !!any_site },
+      );
     if (await formDialog(`Wallet sign-in for ${namespace()}`, fields, "Save", save)) await settings.reload();
   }
 

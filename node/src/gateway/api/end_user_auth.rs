@@ -2,7 +2,9 @@
 
 use actix_web::http::header::ORIGIN;
 use orama_actors::auth::SignInSite;
-use orama_proto::api::auth::{Issuer, IssuerList, LogoutRequest, RefreshRequest, WalletSettings};
+use orama_proto::api::auth::{
+    Issuer, IssuerList, LogoutRequest, RefreshRequest, SetWalletsRequest,
+};
 use orama_proto::limits::KIB;
 use orama_proto::{ApiError, Namespace};
 use serde::de::DeserializeOwned;
@@ -53,12 +55,11 @@ impl Api {
 
     pub(super) async fn set_wallet_settings(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
-        let settings: WalletSettings = read(&mut call, "wallets").await?;
+        let request: SetWalletsRequest = read(&mut call, "wallets").await?;
         self.reauthenticate(&call).await?;
         let auth = self.platform.auth();
-        auth.set_wallet_settings(&call.request_id, &namespace, &settings)
-            .await?;
-        respond::ok(&settings)
+        let settings = auth.set_wallet_settings(&call.request_id, &namespace, request);
+        respond::ok(&settings.await?)
     }
 
     pub(super) async fn list_issuers(&self, call: &Call) -> HttpResult {

@@ -1,8 +1,8 @@
 //! Routes for authentication: tokens, wallet sign-in and OIDC providers.
 
 use orama_proto::api::auth::{
-    Challenge, ChallengeRequest, Issuer, IssuerList, LogoutRequest, RefreshRequest, VerifyRequest,
-    WalletSession, WalletSettings,
+    Challenge, ChallengeRequest, Issuer, IssuerList, LogoutRequest, RefreshRequest,
+    SetWalletsRequest, VerifyRequest, WalletSession, WalletSettings,
 };
 use orama_proto::api::database::Done;
 use orama_proto::api::{CreateTokenRequest, Revocation, TokenResponse, WhoAmI};
@@ -62,7 +62,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Returns the wallet sign-in settings.", &[(200, json::<WalletSettings>)]),
     on(PUT, "/v1/auth/wallets", Owner, Audit::Change("wallets.set"), LimitClass::Standard)
         .calls("SetWalletSettings", handler!(|api, call| api.set_wallet_settings(call).await))
-        .takes(json::<WalletSettings>)
+        .takes(json::<SetWalletsRequest>)
         .returns("Enables or disables wallet sign-in.", &[(200, json::<WalletSettings>)]),
     on(GET, "/v1/auth/issuers", READ, Audit::Read, LimitClass::Standard)
         .calls("ListIssuers", handler!(|api, call| api.list_issuers(&call).await))
