@@ -32,7 +32,7 @@ use super::snapshot::ResumeState;
 
 /// A part of the fingerprint. Raise it when modules must be compiled again although wasmtime is the same, for
 /// example because validation became stricter.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 /// The version of [`Check`].
 const CHECK_VERSION: u8 = 3;
 const CODE: &str = "cwasm";

@@ -13,7 +13,7 @@ use crate::block_on::block_on;
 use crate::runtime::cache::CodeName;
 use crate::runtime::error::ModuleError;
 use crate::runtime::prepared::PreparedModule;
-use crate::runtime::snapshot::{self, StartUp};
+use crate::runtime::snapshot;
 use crate::runtime::starts::Start;
 
 impl Modules {
@@ -193,7 +193,7 @@ impl Modules {
             return Err("another compiler has made its snapshot".into());
         }
         snapshot::compare(module, &snapshot, linker, program)?;
-        let start_time = snapshot::start_time(&snapshot, linker, program, StartUp::PLAIN)?;
+        let start_time = snapshot::start_time(&snapshot, linker, program)?;
         Ok(Start::Snapshot(Arc::new(snapshot), start_time))
     }
 }

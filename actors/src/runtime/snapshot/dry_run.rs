@@ -18,21 +18,21 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use wasm_encoder::ValType;
 use wasmtime::{
-    Caller, Extern, ExternType, Func, Instance, Linker, PoolConcurrencyLimitError, Store, Trap, Val,
+    Extern, Instance, Linker, PoolConcurrencyLimitError, Store, Trap, Val,
 };
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
+use super::dry_imports::{DryRunState, Reached, imports, intercept_draws};
+use super::go_draws::Draw;
 use super::image::exposed_global;
 use super::origin::StartUp;
 use super::resume::Frame;
 use crate::runtime::call::Call;
 use crate::runtime::failure::Stop;
 use crate::runtime::guest::{Guest, Stdout};
-use crate::runtime::import::WASI;
-use crate::runtime::memory::split;
 use crate::runtime::output::{LineStream, Output};
 use crate::runtime::prepared::{Mode, PreparedModule};
-use crate::runtime::{warm_memory, wasi};
+use crate::runtime::warm_memory;
 
 /// The maximum number of ticks of the engine's clock during a run.
 const TICKS_MAX: u64 = 1000;
@@ -43,22 +43,22 @@ const INSTANCE_RETRY_DELAY: Duration = Duration::from_millis(20);
 const TIMED_RUNS: usize = 5;
 /// The input of the guest.
 const INPUT: &[u8] = b"{}";
-/// The script's clock advances by this much each time it is read.
-const CLOCK_STEP_NANOS: u64 = 1000;
-const REALTIME: u32 = 0;
-/// The WASI functions that every program calls during its start-up, always with the same result. The clock and
-/// random numbers are not listed, because only some of those calls belong to the start-up.
-const START_UP: [&str; 9] = [
-    "args_get",
-    "args_sizes_get",
-    "environ_get",
-    "environ_sizes_get",
-    "fd_fdstat_get",
-    "fd_fdstat_set_flags",
-    "fd_prestat_get",
-    "fd_prestat_dir_name",
-    "sched_yield",
-];
+
+/// The program that runs.
+#[derive(Clone, Copy)]
+pub(super) struct Subject<'a> {
+    pub(super) module: &'a PreparedModule,
+    pub(super) linker: &'a Linker<Guest>,
+    pub(super) program: &'a Program,
+    /// The functions before which the run ends.
+    pub(super) draws: &'a [Draw],
+}
+
+impl<'a> Subject<'a> {
+    pub(super) fn new(module: &'a PreparedModule, linker: &'a Linker<Guest>, program: &'a Program) -> Self {
+        Self { module, linker, program, draws: &[] }
+    }
+}
 
 /// Where a run ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,7 +111,7 @@ impl Value {
         }
     }
 
-    fn read(value: &Val) -> Result<Self, String> {
+    pub(super) fn read(value: &Val) -> Result<Self, String> {
         match value {
             Val::I32(value) => Ok(Self::I32(*value)),
             Val::I64(value) => Ok(Self::I64(*value)),
@@ -136,6 +136,8 @@ pub(super) struct State {
 pub(super) enum End {
     /// Before a call of the import with this index.
     Import(u32),
+    /// Before a call of the module's own function with this index.
+    Function(u32),
     /// The guest returned or exited.
     Done(i32),
     Trap(String),
@@ -153,88 +155,35 @@ pub(super) struct Run {
     pub(super) took: Duration,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("reached an import")]
-struct Reached(u32);
-
-/// The state that the host functions of a run share.
-struct DryRunState {
-    script: Script,
-    frames: Result<Vec<Frame>, String>,
-}
-
-/// Ends a run at the call of an import.
-fn reached(
-    caller: &mut Caller<'_, Guest>,
-    shared: &Mutex<DryRunState>,
-    import: u32,
-) -> wasmtime::Error {
-    shared.lock().frames = frames(caller);
-    Reached(import).into()
-}
-
-fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
-    let describe = |e: wasmtime::Error| format!("{e:#}");
-    let mut stack = Vec::new();
-    let mut next = caller.debug_exit_frames().next();
-    while let Some(frame) = next {
-        let position = frame
-            .wasm_function_index_and_pc(&mut *caller)
-            .map_err(describe)?;
-        let (function, offset) = position.ok_or("a function is not the module's")?;
-        let mut locals = Vec::new();
-        let mut operands = Vec::new();
-        for index in 0..frame.num_locals(&mut *caller).map_err(describe)? {
-            let local = frame.local(&mut *caller, index).map_err(describe)?;
-            locals.push(Value::read(&local)?);
-        }
-        for index in 0..frame.num_stacks(&mut *caller).map_err(describe)? {
-            let operand = frame.stack(&mut *caller, index).map_err(describe)?;
-            operands.push(Value::read(&operand)?);
-        }
-        stack.push(Frame {
-            function: function.as_u32(),
-            offset: offset.raw(),
-            locals,
-            operands,
-        });
-        next = frame.parent(&mut *caller).map_err(describe)?;
-    }
-    Ok(stack)
-}
-
 /// Runs a guest. This blocks, and the epoch ticker must be running.
 pub(super) fn run_dry(
-    module: &PreparedModule,
-    linker: &Linker<Guest>,
-    program: &Program,
+    subject: Subject<'_>,
     until: Until,
     script: Script,
 ) -> Result<Run, String> {
-    let mut store = store(module, program)?;
-    let run = run(&mut store, module, linker, until, script);
+    let mut store = store(subject)?;
+    let run = run(&mut store, subject, until, script);
     warm_memory::release_pages(&mut store);
     run
 }
 
 /// The shortest time of several runs. The first ones are slower, because nothing is cached yet.
 pub(super) fn shortest_run(
-    module: &PreparedModule,
-    linker: &Linker<Guest>,
-    program: &Program,
+    subject: Subject<'_>,
     until: Until,
     script: Script,
 ) -> Result<Duration, String> {
     let mut shortest = Duration::MAX;
     // These runs keep their memory resident for the next run, like frequent invocations.
     for _ in 1..TIMED_RUNS {
-        let run = run(&mut store(module, program)?, module, linker, until, script)?;
+        let run = run(&mut store(subject)?, subject, until, script)?;
         shortest = shortest.min(run.took);
     }
-    Ok(shortest.min(run_dry(module, linker, program, until, script)?.took))
+    Ok(shortest.min(run_dry(subject, until, script)?.took))
 }
 
-fn store(module: &PreparedModule, program: &Program) -> Result<Store<Guest>, String> {
+fn store(subject: Subject<'_>) -> Result<Store<Guest>, String> {
+    let Subject { module, program, .. } = subject;
     let stdout = match module.mode {
         Mode::Command { .. } => Stdout::Result(Output::default()),
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
@@ -250,8 +199,7 @@ fn store(module: &PreparedModule, program: &Program) -> Result<Store<Guest>, Str
 
 fn run(
     store: &mut Store<Guest>,
-    module: &PreparedModule,
-    linker: &Linker<Guest>,
+    subject: Subject<'_>,
     until: Until,
     script: Script,
 ) -> Result<Run, String> {
@@ -259,7 +207,8 @@ fn run(
         script,
         frames: Ok(Vec::new()),
     }));
-    let imports = imports(module, linker, store, until, &shared)?;
+    let module = subject.module;
+    let imports = imports(subject, store, until, &shared)?;
 
     let describe = |e: wasmtime::Error| format!("{e:#}");
     let (instance, started) = instance(store, module, &imports).map_err(describe)?;
@@ -268,12 +217,13 @@ fn run(
         _ => return Err("it has no memory".into()),
     };
     store.data_mut().memory = Some(memory);
+    intercept_draws(subject, &instance, store).map_err(describe)?;
     let result = enter(module, &instance, store, until);
     let took = started.elapsed();
     let end = match result {
         Ok(()) => End::Done(0),
         Err(error) => match (error.downcast_ref(), error.downcast_ref()) {
-            (Some(Reached(import)), _) => End::Import(*import),
+            (Some(Reached(end)), _) => end.clone(),
             (_, Some(Stop::Exit(code))) => End::Done(*code),
             _ if matches!(error.downcast_ref(), Some(Trap::Interrupt)) => {
                 return Err("it computes for more than a second before it calls the host".into());
@@ -367,85 +317,6 @@ fn enter(
         }
         Mode::Sockets => Err(wasmtime::Error::msg("it only serves WebSockets")),
     }
-}
-
-/// The imports of a module in order.
-fn imports(
-    module: &PreparedModule,
-    linker: &Linker<Guest>,
-    store: &mut Store<Guest>,
-    until: Until,
-    shared: &Arc<Mutex<DryRunState>>,
-) -> Result<Vec<Extern>, String> {
-    let mut imports = Vec::new();
-    for (index, import) in (0..).zip(module.pre.module().imports()) {
-        let ExternType::Func(ty) = import.ty() else {
-            return Err("it has an import that is not a function".into());
-        };
-        let shared = shared.clone();
-        let function = match (import.module() == WASI, import.name()) {
-            (true, "clock_time_get") => Func::wrap(
-                &mut *store,
-                move |mut caller: Caller<'_, Guest>, id: u32, _precision: u64, out_ptr: u32| {
-                    let calls = shared.lock().script.calls.clock_reads;
-                    let ends_start_up = matches!(until, Until::StartedUp(start_up) if calls >= start_up.clock_reads);
-                    if id == REALTIME && ends_start_up {
-                        return Err(reached(&mut caller, &shared, index));
-                    }
-                    let script = &mut shared.lock().script;
-                    script.calls.clock_reads += u32::from(id == REALTIME);
-                    script.clock += CLOCK_STEP_NANOS;
-                    let (mut memory, _) = split(&mut caller);
-                    let written = memory.put_u64(out_ptr, script.clock);
-                    written.map(|()| 0).map_err(|_| out_of_bounds())
-                },
-            ),
-            (true, "random_get") => Func::wrap(
-                &mut *store,
-                move |mut caller: Caller<'_, Guest>, out_ptr: u32, len: u32| {
-                    let calls = shared.lock().script.calls.draws;
-                    if matches!(until, Until::StartedUp(start_up) if calls >= start_up.draws) {
-                        return Err(reached(&mut caller, &shared, index));
-                    }
-                    let script = &mut shared.lock().script;
-                    script.calls.draws += 1;
-                    let (mut memory, _) = split(&mut caller);
-                    let bytes = memory
-                        .slice_mut(out_ptr, len)
-                        .map_err(|_| out_of_bounds())?;
-                    script.random(script.calls.draws, bytes);
-                    Ok(0_u32)
-                },
-            ),
-            // The linker's version can wait for a streamed body, which a synchronous run does not allow.
-            (true, name @ "fd_read") if until.may_call(name) => {
-                Func::wrap(&mut *store, wasi::read_without_waiting)
-            }
-            (true, name) if START_UP.contains(&name) || until.may_call(name) => {
-                match linker.get(&mut *store, WASI, name) {
-                    Ok(Extern::Func(function)) => function,
-                    _ => return Err(format!("there is no {name}")),
-                }
-            }
-            _ => Func::new(&mut *store, ty, move |mut caller, _, _| {
-                Err(reached(&mut caller, &shared, index))
-            }),
-        };
-        imports.push(function.into());
-    }
-    Ok(imports)
-}
-
-impl Until {
-    /// Whether the run may call a WASI function. Functions that wait are rejected, since they would block the
-    /// thread.
-    fn may_call(self, name: &str) -> bool {
-        self == Self::LeavesWasi && name != "poll_oneoff"
-    }
-}
-
-fn out_of_bounds() -> wasmtime::Error {
-    wasmtime::Error::msg("a pointer outside of the memory")
 }
 
 /// A call without a caller. The run ends before anything needs one.

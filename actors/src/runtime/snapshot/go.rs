@@ -8,6 +8,7 @@
 use wasm_encoder::Instruction;
 use wasmparser::{FunctionBody, Operator, Parser, Payload};
 
+use super::dry_run::End;
 use super::image::{Additions, Functions};
 
 /// The maximum size of an import's wrapper, in bytes.
@@ -15,11 +16,11 @@ const CALLER_BYTES: usize = 400;
 /// The maximum number of instructions in `_start`.
 const START_LENGTH: usize = 12;
 
-/// Builds a `_start` that resumes at the call of the import with this index.
+/// Builds a `_start` that resumes at the call with which a run ended.
 ///
 /// # Errors
 /// The program's code has an unexpected shape.
-pub(super) fn resumption(wasm: &[u8], import: u32) -> Result<Additions, String> {
+pub(super) fn resumption(wasm: &[u8], end: &End) -> Result<Additions, String> {
     let mut start = None;
     let mut bodies = Vec::new();
     for payload in Parser::new(0).parse_all(wasm) {
@@ -41,12 +42,21 @@ pub(super) fn resumption(wasm: &[u8], import: u32) -> Result<Additions, String> 
         .and_then(|index| bodies.get(index.checked_sub(functions.imports())? as usize))
         .and_then(run_loop)
         .ok_or("this Go release starts programs in an unsupported way")?;
-    let mut callers = (functions.imports()..)
-        .zip(&bodies)
-        .filter(|(_, body)| calls_only(body, import))
-        .map(|(index, _)| index);
-    let (Some(caller), None) = (callers.next(), callers.next()) else {
-        return Err("this Go release calls imports in an unsupported way".into());
+    let wrapper = |import| {
+        let mut callers = (functions.imports()..)
+            .zip(&bodies)
+            .filter(|(_, body)| calls_only(body, import))
+            .map(|(index, _)| index);
+        callers.next().filter(|_| callers.next().is_none())
+    };
+    let caller = match *end {
+        End::Function(function) => function,
+        End::Import(import) => {
+            wrapper(import).ok_or("this Go release calls imports in an unsupported way")?
+        }
+        End::Done(_) | End::Trap(_) => {
+            return Err(format!("the end of its start-up was not found ({end:?})"));
+        }
     };
     let instructions = [
         // The argument is the wrapper's resume point. Its result is not needed.

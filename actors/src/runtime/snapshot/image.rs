@@ -9,6 +9,7 @@ use wasm_encoder::{
 use wasmparser::{BinaryReaderError, Operator, Parser, Payload, TypeRef};
 
 use super::dry_run::{State, Value};
+use super::origin::is_standard_go;
 use crate::runtime::headroom::PAGE;
 
 /// Memory is scanned in chunks of this size, and all-zero chunks are omitted.
@@ -86,18 +87,26 @@ impl Additions {
 /// The prefix of the names under which the host reads globals that the module itself does not export.
 const GLOBAL: &str = "orama:global:";
 
+/// The name under which the host gets the table of a Go program.
+pub(super) const TABLE: &str = "orama:table";
+
 /// The index of the global that was exported under this name for the host.
 pub(super) fn exposed_global(name: &str) -> Option<u32> {
     name.strip_prefix(GLOBAL)?.parse().ok()
 }
 
-/// Exports all mutable globals of a module. `None` when the module cannot be read; the compiler reports why.
+/// Exports all mutable globals of a module, and the table of a Go program. `None` when the module cannot be read; the
+/// compiler reports why.
 pub(crate) fn expose_globals(wasm: &[u8]) -> Option<Vec<u8>> {
     let mut module = Module::new();
     let mut exposed = Vec::new();
+    let mut exposes_table = false;
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.ok()?;
         match &payload {
+            Payload::TableSection(section) => {
+                exposes_table = section.count() > 0 && is_standard_go(wasm)
+            }
             Payload::GlobalSection(section) => {
                 for (index, global) in (0..).zip(section.clone()) {
                     if global.ok()?.ty.mutable {
@@ -114,6 +123,9 @@ pub(crate) fn expose_globals(wasm: &[u8]) -> Option<Vec<u8>> {
                 for index in &exposed {
                     let name = format!("{GLOBAL}{index}");
                     exports.export(&name, ExportKind::Global, *index);
+                }
+                if exposes_table {
+                    exports.export(TABLE, ExportKind::Table, 0);
                 }
                 module.section(&exports);
                 continue;

@@ -1,7 +1,9 @@
 //! Starts guests from the point where the start-up of their language runtime has ended. See OVERVIEW.md.
 
+mod dry_imports;
 mod dry_run;
 mod go;
+mod go_draws;
 mod image;
 mod origin;
 mod random;
@@ -21,7 +23,7 @@ use super::import::{ImportTable, Imports};
 use super::prepared::{Mode, PreparedModule};
 use super::ticker::Ticker;
 pub(crate) use dry_run::anonymous_call;
-use dry_run::{End, Run, Script, Until, run_dry, shortest_run};
+use dry_run::{End, Run, Script, Subject, Until, run_dry, shortest_run};
 pub(crate) use image::expose_globals;
 use image::{Additions, Functions};
 use origin::Origin;
@@ -88,16 +90,23 @@ pub(crate) fn take(
         Some(_) => 1,
         None => getrandom::u64().map_err(|e| e.to_string())?,
     };
+    let mut subject = Subject::new(original, linker, program);
+    let mut draws = Vec::new();
+    if origin == Origin::StandardGo {
+        let before_any_draw = run_dry(subject, Until::StartedUp(StartUp::PLAIN), script(seed))?;
+        draws = go_draws::find(wasm, &before_any_draw.state.memory)?;
+    }
+    subject.draws = &draws;
     let mut reason = String::new();
     for start_up in origin.start_ups() {
         let until = Until::StartedUp(*start_up);
-        let start = |seed| run_dry(original, linker, program, until, script(seed));
+        let start = |seed| run_dry(subject, until, script(seed));
         let first = start(seed)?;
         let other = start(!seed)?;
         let mut took = first.took.min(other.took);
         if took < SURELY_WORTHWHILE_START_UP {
             // Measure again, because page faults and load may have slowed the first two runs.
-            took = start_time(original, linker, program, *start_up)?;
+            took = shortest_run(subject, until, script(1))?;
         }
         if took < worthwhile_start_up(origin) {
             if reason.is_empty() {
@@ -110,10 +119,11 @@ pub(crate) fn take(
             _ => RandomState::find(origin, wasm, &first, &other),
         };
         let additions = match (&original.mode, &first.end) {
-            (Mode::Command { .. }, End::Import(import)) => match origin {
-                Origin::StandardGo => go::resumption(wasm, *import),
-                _ => suspend(*start_up, seed).and_then(|frames| resume::copies(wasm, &frames)),
-            },
+            (Mode::Command { .. }, end) if origin == Origin::StandardGo => go::resumption(wasm, end),
+            (Mode::Command { .. }, End::Import(_)) => {
+                suspend(*start_up, seed).and_then(|frames| resume::copies(wasm, &frames))
+            }
+            (Mode::Reactor { .. }, End::Function(_)) => Err("it draws random numbers while it initialises".into()),
             (Mode::Reactor { .. }, End::Done(0)) => Ok(Additions::entry(
                 "_initialize",
                 &Functions::read(wasm)?,
@@ -180,7 +190,7 @@ pub(crate) fn suspend(
     let ticker = Ticker::start(&[engine]).map_err(|e| e.to_string())?;
     let _running = ticker.enter();
     let until = Until::StartedUp(start_up);
-    Ok(run_dry(&module, &linker, program, until, script(seed))?.frames)
+    Ok(run_dry(Subject::new(&module, &linker, program), until, script(seed))?.frames)
 }
 
 /// Measures how long it takes until a guest's own work begins.
@@ -188,15 +198,9 @@ pub(crate) fn start_time(
     module: &PreparedModule,
     linker: &Linker<Guest>,
     program: &Program,
-    start_up: StartUp,
 ) -> Result<Duration, String> {
-    shortest_run(
-        module,
-        linker,
-        program,
-        Until::StartedUp(start_up),
-        script(1),
-    )
+    let until = Until::StartedUp(StartUp::PLAIN);
+    shortest_run(Subject::new(module, linker, program), until, script(1))
 }
 
 /// Runs the guest from its beginning and from its snapshot, and compares the two results completely.
@@ -209,7 +213,7 @@ pub(crate) fn compare(
     let Some(resumed) = &snapshot.resumed else {
         return Err("it is not a snapshot".into());
     };
-    let run = |module, script| run_dry(module, linker, program, Until::LeavesWasi, script);
+    let run = |module, script| run_dry(Subject::new(module, linker, program), Until::LeavesWasi, script);
     let from_start: Run = run(original, script(resumed.script.seed))?;
     let from_snapshot: Run = run(snapshot, resumed.script)?;
     let checks = [
