@@ -25,6 +25,10 @@ pub use urls::FunctionUrls;
 
 /// A module with an export of this name gets its function's `env` as environment variables.
 pub const WANTS_ENV_EXPORT: &str = "orama_wants_env";
+/// A module with an export of this name also gets its namespace's secrets, when it asks WASI for its environment.
+pub const WANTS_SECRETS_EXPORT: &str = "orama_wants_secrets";
+/// The host function that looks up one variable or secret.
+pub const FIND_VARIABLE: &str = "find_variable";
 
 /// The immutable settings of one version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

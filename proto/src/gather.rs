@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::record::{self, RecordError};
-use crate::{ContentId, FunctionName};
+use crate::{ContentId, FunctionName, SecretName};
 
 /// The wire version of everything in this module except [`Program`].
 pub const GATHER_VERSION: u8 = 1;
@@ -14,6 +14,8 @@ pub const GATHER_VERSION: u8 = 1;
 const SNAPSHOT_VERSION: u8 = 2;
 /// The wire version of a [`Program`], which distinguishes it from a [`PrepareRequest`] to the same service.
 const SNAPSHOT_WITH_ENV_VERSION: u8 = 3;
+/// The wire version of a [`Program`] with `ends_at`, which a worker sends only to members of its own release.
+const SNAPSHOT_WITH_END_VERSION: u8 = 4;
 
 /// Asks a node to respond once it has applied the metadata up to `index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,11 +46,36 @@ pub struct Program {
     pub function: FunctionName,
     /// The variables that the module gets through WASI.
     pub env: BTreeMap<String, String>,
+    /// The lookup that finds a secret, and so ends the start-up.
+    pub ends_at: Option<Lookup>,
+}
+
+/// What a program seeks in its environment, besides its variables.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lookup {
+    Secret(SecretName),
+    /// It lists the environment.
+    AllSecrets,
 }
 
 impl Program {
+    pub fn new(module: ContentId, function: FunctionName, env: BTreeMap<String, String>) -> Self {
+        Self {
+            module,
+            function,
+            env,
+            ends_at: None,
+        }
+    }
+
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        record::encode(SNAPSHOT_WITH_ENV_VERSION, self)
+        if self.ends_at.is_some() {
+            return record::encode(SNAPSHOT_WITH_END_VERSION, self);
+        }
+        record::encode(
+            SNAPSHOT_WITH_ENV_VERSION,
+            &(self.module, &self.function, &self.env),
+        )
     }
 
     /// Returns `None` for another kind of request.
@@ -56,15 +83,14 @@ impl Program {
         match bytes.first() {
             Some(&SNAPSHOT_VERSION) => {
                 let (module, function) = record::decode(SNAPSHOT_VERSION, bytes)?;
-                let env = BTreeMap::new();
-                Ok(Some(Self {
-                    module,
-                    function,
-                    env,
-                }))
+                Ok(Some(Self::new(module, function, BTreeMap::new())))
             }
             Some(&SNAPSHOT_WITH_ENV_VERSION) => {
-                record::decode(SNAPSHOT_WITH_ENV_VERSION, bytes).map(Some)
+                let (module, function, env) = record::decode(SNAPSHOT_WITH_ENV_VERSION, bytes)?;
+                Ok(Some(Self::new(module, function, env)))
+            }
+            Some(&SNAPSHOT_WITH_END_VERSION) => {
+                record::decode(SNAPSHOT_WITH_END_VERSION, bytes).map(Some)
             }
             _ => Ok(None),
         }

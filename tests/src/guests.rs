@@ -80,29 +80,9 @@ pub fn go_environment() -> Vec<(&'static str, String)> {
 pub fn prepare_go_for_http() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let go = |args: &[&str]| {
-            run(Command::new(go_toolchain())
-                .args(args)
-                .current_dir(std::env::temp_dir())
-                .envs(go_environment())
-                .env("GOOS", "wasip1")
-                .env("GOARCH", "wasm"))
-        };
-        go(&["build", "-trimpath", "net/http"]);
-        // The CLI replaces one of its files.
-        let goroot = String::from_utf8(go(&["env", "GOROOT"])).expect("a path");
-        let replaced = format!("{}/src/net/http/roundtrip.go", goroot.trim());
-        let file = repository().join("node/cli/src/function/build/go_overlay/round_trip.go.txt");
-        let overlay = tempfile::NamedTempFile::new().expect("a temporary file");
-        let files = serde_json::json!({"Replace": {replaced: file}});
-        fs::write(&overlay, files.to_string()).expect("writing the overlay");
-        go(&[
-            "build",
-            "-trimpath",
-            "-overlay",
-            &overlay.path().to_string_lossy(),
-            "net/http",
-        ]);
+        run(&mut Command::new(
+            repository().join("scripts/prepare-go-cache"),
+        ));
     });
 }
 

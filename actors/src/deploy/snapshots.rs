@@ -31,7 +31,7 @@ impl Deployer {
                 reason: variable_read.map(|name| format!("its top level reads {name}")),
             };
         }
-        let start = module.and_then(|module| module.starts.get(&module.program(function)));
+        let start = module.and_then(|module| self.runtime.start_of(&module, function).0);
         match start {
             _ if function.spec.options.snapshot == Some(false) => {
                 without_snapshot("it is deployed with `snapshot: false`".into())
@@ -164,7 +164,8 @@ pub(super) async fn run(deployer: Weak<Deployer>, mut requests: mpsc::Receiver<S
             deployer.runtime.postpone_snapshot(&request);
             continue;
         }
-        let program = request.module.program(&request.function);
-        deployer.take_snapshot(request.module, program).await;
+        deployer
+            .take_snapshot(request.module, request.program)
+            .await;
     }
 }

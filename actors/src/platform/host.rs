@@ -88,6 +88,10 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with_optional(push::host::FAMILY, node.map(|n| n.push.clone()))
         .with_for_top_level(crate::runtime::STACK_FAMILY)
         .with_optional(secrets::host::FAMILY, node.map(|n| n.secrets.clone()))
+        .with_wasi(
+            secrets::environment::IN_WASI,
+            node.map(|n| n.secrets.clone()),
+        )
         .with_optional(services::host::FAMILY, service_calls)
         .with(socket_pairs::host::FAMILY, ())
         .with(socket_pairs::respond::FAMILY, ())

@@ -43,6 +43,8 @@ const TEMPORARY: &str = "tmp";
 const SNAPSHOT: char = '-';
 /// The file name suffix of a snapshot that holds environment variables.
 const WITH_ENV: &str = "-env";
+/// Continues the name of a snapshot, for the earlier one that ends at the lookup of a secret.
+const ENDS_AT: &str = "-until";
 const FUNCTIONS: &str = "functions";
 /// The file name suffix of a script engine.
 const ENGINE: &str = "-engine";
@@ -84,10 +86,21 @@ impl CodeName {
     }
 
     pub(crate) fn snapshot(program: &Program) -> Self {
+        let whole = Self::whole_snapshot(program);
+        let Some(lookup) = &program.ends_at else {
+            return whole;
+        };
+        let lookup = xxhash_rust::xxh3::xxh3_128(serde_json::json!(lookup).to_string().as_bytes());
+        Self(format!("{whole}{ENDS_AT}{lookup:032x}"))
+    }
+
+    /// The snapshot of a program that finds no secret.
+    pub(crate) fn whole_snapshot(program: &Program) -> Self {
         let Program {
             module,
             function,
             env,
+            ..
         } = program;
         if env.is_empty() {
             let function = xxhash_rust::xxh3::xxh3_128(function.as_str().as_bytes());
@@ -315,7 +328,8 @@ impl Cache {
                     .to_string_lossy()
                     .into_owned(),
             );
-            if name.0.ends_with(WITH_ENV) && !keep.contains(&name) {
+            let whole = name.0.split(ENDS_AT).next().unwrap_or_default();
+            if whole.ends_with(WITH_ENV) && !keep.contains(&CodeName(whole.to_owned())) {
                 self.remove(&name)?;
             }
         }

@@ -16,8 +16,10 @@ use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use wasmtime::{Memory, ModuleExport, TypedFunc};
+use zeroize::Zeroizing;
 
 use super::call::Call;
+use super::event_guard::EventGuard;
 use super::exchange::HttpExchange;
 use super::extensible::Extension;
 use super::gate::OutputGate;
@@ -27,7 +29,6 @@ use super::operations::Operations;
 use super::output::{DETAIL_MAX_BYTES, LineStream, Log, Output};
 use super::request_body::RequestBody;
 use super::reuse::Mailbox;
-use super::event_guard::EventGuard;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
 use super::waiting::{Connections, Sleeper};
@@ -141,6 +142,10 @@ pub(crate) struct Guest {
     pub(crate) becomes_snapshot: bool,
     /// Whether the module gets the function's variables through WASI.
     pub(crate) wants_env: bool,
+    /// Whether it also gets the secrets through WASI.
+    pub(crate) wants_secrets: bool,
+    /// The entries `NAME=VALUE` that `environ_sizes_get` has counted, which `environ_get` must return.
+    pub(crate) listed_secrets: Zeroizing<Vec<String>>,
 
     pub(crate) stdin: Bytes,
     pub(crate) stdin_read: usize,
@@ -270,8 +275,10 @@ impl Guest {
         let operations = std::mem::take(&mut self.operations);
         let stacks = std::mem::take(&mut self.stacks);
         let wants_env = self.wants_env;
+        let wants_secrets = self.wants_secrets;
         *self = next;
         self.wants_env = wants_env;
+        self.wants_secrets = wants_secrets;
         self.stacks = stacks;
         self.operations = operations;
         self.account = account;
@@ -337,6 +344,8 @@ impl Guest {
             in_call: true,
             becomes_snapshot: false,
             wants_env: false,
+            wants_secrets: false,
+            listed_secrets: Zeroizing::default(),
             stdin: call.input,
             stdin_read: 0,
             event_guard: call.event_guard,

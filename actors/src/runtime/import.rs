@@ -259,6 +259,8 @@ pub struct ImportTable {
     signatures: Vec<&'static Signature>,
     families: Vec<LinkFamily>,
     for_top_level: Vec<&'static [Import]>,
+    /// Replacements of WASI functions that need a service.
+    in_wasi: Vec<LinkFamily>,
 }
 
 impl ImportTable {
@@ -288,6 +290,17 @@ impl ImportTable {
         self
     }
 
+    /// Replaces functions of WASI, if their service is present.
+    pub(crate) fn with_wasi<S: Send + Sync + 'static>(
+        mut self,
+        family: &'static [Import<S>],
+        service: Option<S>,
+    ) -> Self {
+        self.in_wasi
+            .extend(service.map(|service| replacement(family, service)));
+        self
+    }
+
     /// Replaces the service of a family that was added before.
     #[cfg(test)]
     pub(crate) fn with_fake<S: Send + Sync + 'static>(
@@ -295,13 +308,7 @@ impl ImportTable {
         family: &'static [Import<S>],
         fake: S,
     ) -> Self {
-        self.families.push(Box::new(move |linker, module| {
-            for import in family {
-                (import.link)(linker.allow_shadowing(true), module, &fake)?;
-            }
-            linker.allow_shadowing(false);
-            Ok(())
-        }));
+        self.families.push(replacement(family, fake));
         self
     }
 
@@ -317,6 +324,16 @@ impl ImportTable {
             .iter()
             .try_for_each(|family| family(linker, module))
     }
+}
+
+fn replacement<S: Send + Sync + 'static>(family: &'static [Import<S>], service: S) -> LinkFamily {
+    Box::new(move |linker, module| {
+        for import in family {
+            (import.link)(linker.allow_shadowing(true), module, &service)?;
+        }
+        linker.allow_shadowing(false);
+        Ok(())
+    })
 }
 
 /// Everything that can be imported from this runtime.
@@ -369,6 +386,9 @@ impl Imports {
     /// Links all functions.
     pub(crate) fn link(&self, linker: &mut Linker<Guest>) -> Result<(), wasmtime::Error> {
         self.wasi.link(linker, WASI)?;
+        for family in &self.host.in_wasi {
+            family(linker, WASI)?;
+        }
         HOST.iter()
             .try_for_each(|module| self.host.link(linker, module))
     }

@@ -45,17 +45,18 @@ mod validate;
 mod waiting;
 pub(crate) mod waits;
 mod warm_memory;
-mod wasi;
+pub(crate) mod wasi;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use orama_cluster::{Cluster, MetaStore};
 use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
-use orama_proto::gather::Program;
+use orama_proto::gather::{Lookup, Program};
 use orama_proto::invocation_kind::Timeout;
 use orama_proto::limits::MIB;
 use orama_proto::topology::Release;
@@ -70,8 +71,8 @@ pub(crate) use limiter::GUEST_BYTES;
 pub use compiler::Compiler;
 pub use compiler_process::{COMPILE_ARGUMENT, compile_stdin};
 pub use engine::Tuning;
-pub use event_guard::EventGuard;
 pub use error::{ModuleError, RuntimeError};
+pub use event_guard::EventGuard;
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
 pub use modules::ModuleLimits;
@@ -273,6 +274,9 @@ impl Runtime {
 
     /// The first release whose nodes can run a module. A script's state has the imports of its engine.
     pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
+        if module.wants_secrets {
+            return Release::V0_4;
+        }
         let imports = &self.inner.modules.imports;
         imports.release_needed(module.pre.module())
     }
@@ -344,20 +348,52 @@ impl Runtime {
         if function.spec.options.snapshot == Some(false) {
             return None;
         }
-        let (snapshot, should_request) = module.count_start(function);
+        let (start, ends_at) = self.start_of(module, function);
+        let should_request = match start {
+            Some(Start::Snapshot(snapshot, _)) => {
+                return snapshot.fits(&function.spec).then_some(snapshot);
+            }
+            Some(Start::Plain(calls)) => calls.fetch_sub(1, Ordering::Relaxed) == 1,
+            Some(Start::Requested | Start::Unsupported(_)) => false,
+            None => true,
+        };
         if should_request {
-            self.request_snapshot(module, function);
+            let program = Program {
+                ends_at,
+                ..module.program(function)
+            };
+            self.request_snapshot(module, function, program);
         }
-        snapshot
+        None
+    }
+
+    /// See [`PreparedModule::start_of`].
+    pub(crate) fn start_of(
+        &self,
+        module: &PreparedModule,
+        function: &FunctionVersion,
+    ) -> (Option<Start>, Option<Lookup>) {
+        let namespace = &function.namespace;
+        module.start_of(function, |lookup| {
+            self.inner.idle.meta().is_some_and(|meta| match lookup {
+                Lookup::Secret(name) => meta.secret(namespace, name).is_some(),
+                Lookup::AllSecrets => !meta.secrets(namespace).is_empty(),
+            })
+        })
     }
 
     /// Queues a request for a snapshot.
-    fn request_snapshot(&self, module: &Arc<PreparedModule>, function: &Arc<FunctionVersion>) {
+    fn request_snapshot(
+        &self,
+        module: &Arc<PreparedModule>,
+        function: &Arc<FunctionVersion>,
+        program: Program,
+    ) {
         let request = SnapshotRequest {
             module: module.clone(),
             function: function.clone(),
+            program: program.clone(),
         };
-        let program = module.program(function);
         // The state is set before the request is sent, so that it cannot overwrite the result.
         if module.starts.set(&program, Start::Requested)
             && self.inner.snapshot_sender.try_send(request).is_err()
@@ -388,10 +424,12 @@ impl Runtime {
         &self,
         keep: &[Arc<FunctionVersion>],
     ) -> Result<(), ModuleError> {
-        let programs = keep.iter().map(|function| Program {
-            module: function.wasm_cid,
-            function: function.name.clone(),
-            env: function.spec.env_vars.clone(),
+        let programs = keep.iter().map(|function| {
+            Program::new(
+                function.wasm_cid,
+                function.name.clone(),
+                function.spec.env_vars.clone(),
+            )
         });
         self.inner
             .modules
@@ -406,10 +444,7 @@ impl Runtime {
 
     /// Postpones a requested snapshot for many calls.
     pub fn postpone_snapshot(&self, request: &SnapshotRequest) {
-        let SnapshotRequest { module, function } = request;
-        module
-            .starts
-            .set(&module.program(function), Start::failed());
+        request.module.starts.set(&request.program, Start::failed());
     }
 
     /// Makes a snapshot from the module's bytes, or finds it on disk. Calls of the function then start from it, if

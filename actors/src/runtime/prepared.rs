@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use orama_proto::function::{Compatibility, FunctionSpec, FunctionVersion, WANTS_ENV_EXPORT};
+use orama_proto::function::{
+    Compatibility, FunctionSpec, FunctionVersion, WANTS_ENV_EXPORT, WANTS_SECRETS_EXPORT,
+};
 use orama_proto::gather::Program;
 use orama_proto::limits::{MEMORY_MAX_MB, MIB};
 use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, Store, ValType};
@@ -72,6 +74,8 @@ pub struct PreparedModule {
     pub(crate) is_reusable: bool,
     /// Whether it gets its function's variables through WASI.
     pub(crate) wants_env: bool,
+    /// Whether it also gets the secrets through WASI.
+    pub(crate) wants_secrets: bool,
     /// The memory that the module declares.
     min_memory_bytes: usize,
 }
@@ -150,6 +154,7 @@ impl PreparedModule {
         let is_reusable =
             start.is_some() && module.imports().any(|i| i.name() == "next_invocation");
         let wants_env = module.get_export(WANTS_ENV_EXPORT).is_some();
+        let wants_secrets = module.get_export(WANTS_SECRETS_EXPORT).is_some();
         let pages = module.resources_required().max_initial_memory_size;
         let pages = usize::try_from(pages.unwrap_or(0)).unwrap_or(usize::MAX);
         let initial = pages.saturating_mul(PAGE);
@@ -174,6 +179,7 @@ impl PreparedModule {
             reads_request,
             is_reusable,
             wants_env,
+            wants_secrets,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),
             min_memory_bytes: initial.saturating_sub(headroom.bytes as usize),
             script,
@@ -205,11 +211,8 @@ impl PreparedModule {
 
     /// The program of a version that runs this module.
     pub fn program(&self, function: &FunctionVersion) -> Program {
-        Program {
-            module: function.wasm_cid,
-            function: function.name.clone(),
-            env: self.env(&function.spec).clone(),
-        }
+        let env = self.env(&function.spec).clone();
+        Program::new(function.wasm_cid, function.name.clone(), env)
     }
 
     /// Describes the bindings of a Worker that has any.
@@ -334,6 +337,7 @@ impl PreparedModule {
     pub(crate) fn guest(&self, call: Call, stdout: Stdout) -> Guest {
         let mut guest = Guest::new(call, self.allocator(), stdout, self.headroom);
         guest.wants_env = self.wants_env;
+        guest.wants_secrets = self.wants_secrets;
         guest
     }
 

@@ -4,11 +4,11 @@
 //! the function's first call. Until then, calls start from the beginning.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use orama_proto::function::{FunctionSpec, FunctionVersion};
-use orama_proto::gather::Program;
+use orama_proto::gather::{Lookup, Program};
 use parking_lot::RwLock;
 
 use super::prepared::PreparedModule;
@@ -59,6 +59,7 @@ pub fn wants_snapshot(spec: &FunctionSpec) -> bool {
 pub struct SnapshotRequest {
     pub module: Arc<PreparedModule>,
     pub function: Arc<FunctionVersion>,
+    pub program: Program,
 }
 
 /// How each program of a module starts.
@@ -108,20 +109,52 @@ impl Starts {
 }
 
 impl PreparedModule {
-    /// Counts a call. Returns the snapshot to start from, and whether to request a snapshot.
-    pub(crate) fn count_start(&self, function: &FunctionVersion) -> (Option<Arc<Self>>, bool) {
+    /// How a version starts while `is_set` tells which secrets exist, and the lookup at which that snapshot ends.
+    ///
+    /// No snapshot holds a secret. If the start-up has missed one that exists, a second snapshot ends at its lookup.
+    pub(crate) fn start_of(
+        &self,
+        function: &FunctionVersion,
+        is_set: impl Fn(&Lookup) -> bool,
+    ) -> (Option<Start>, Option<Lookup>) {
         let env = self.env(&function.spec);
         let starts = self.starts.programs.read();
-        let found = starts
-            .iter()
-            .find(|(program, _)| program.function == function.name && program.env == *env);
-        match found.map(|(_, start)| start) {
-            Some(Start::Snapshot(module, _)) => {
-                (module.fits(&function.spec).then(|| module.clone()), false)
+        let find = |ends_at: &Option<Lookup>| {
+            let is_same = |it: &Program| {
+                it.function == function.name && it.ends_at == *ends_at && it.env == *env
+            };
+            starts
+                .iter()
+                .find(|(program, _)| is_same(program))
+                .map(|(_, start)| start)
+        };
+        let first_found = |start: Option<&Start>| match start {
+            Some(Start::Snapshot(module, _)) => module
+                .resumed
+                .as_ref()?
+                .missed
+                .iter()
+                .find(|it| is_set(it))
+                .cloned(),
+            _ => None,
+        };
+        let whole = find(&None);
+        let ends_at = first_found(whole);
+        let start = if ends_at.is_some() {
+            find(&ends_at)
+        } else {
+            whole
+        };
+        let unsupported = |reason: &str| Some(Start::Unsupported(reason.into()));
+        let start = match start {
+            Some(_) if ends_at.is_some() && first_found(start).is_some() => {
+                unsupported("its start-up reads secrets in a changing order")
             }
-            Some(Start::Plain(calls)) => (None, calls.fetch_sub(1, Ordering::Relaxed) == 1),
-            Some(Start::Requested | Start::Unsupported(_)) => (None, false),
-            None => (None, starts.len() < PROGRAMS_MAX),
-        }
+            None if starts.len() >= PROGRAMS_MAX => {
+                unsupported("too many functions run the same module")
+            }
+            start => start.cloned(),
+        };
+        (start, ends_at)
     }
 }

@@ -8,11 +8,13 @@ use orama_proto::credentials::SealedSlot;
 use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::journal::UsedResource;
 use orama_proto::log_limiter::LogLimiter;
+use orama_proto::topology::Release;
 use orama_proto::{Namespace, SecretName};
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
 use super::Secrets;
+use super::environment::find_variable;
 use super::vault::VaultError;
 use crate::hostfn::bytes::{name, return_bytes};
 use crate::hostfn::last_error::{fail, or_fail};
@@ -46,6 +48,9 @@ pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] = &[
     // A JSON object that maps each name that is set to `"variable"` or `"secret"`, or 0 if none is. `names` are
     // separated by zero bytes, and an empty list means all names.
     import!([no_effect, last_error: js] bytes find_env(names: Slice) = find(secrets)),
+    // Looks up a variable, or else a secret, for `getenv`. Returns its length plus one, or 0 if it is not set, and writes it
+    // to `buffer` if it fits. An empty name gives the names of the secrets, separated by zero bytes.
+    import!([no_effect, stops] async find_variable(name: Slice, buffer: Slice) -> u32 = find_variable(secrets)).since(Release::V0_4),
 ];
 
 /// Returns a JSON object that maps each of the names that is set to "variable" or "secret", or nothing if none is

@@ -1,5 +1,6 @@
 //! Secrets of a namespace: stored encrypted in the metadata, and read by its functions. `vault/` holds the keys.
 
+pub(crate) mod environment;
 mod errors;
 pub(crate) mod host;
 mod sealed_values;

@@ -8,7 +8,9 @@ use crate::client::{
     CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse, UserCommand, UserRequest,
 };
 use crate::frame::{self, Head, Outcome};
-use crate::gather::{GATHER_VERSION, PrepareRequest, Program, VisibleRequest, VisibleResponse};
+use crate::gather::{
+    GATHER_VERSION, Lookup, PrepareRequest, Program, VisibleRequest, VisibleResponse,
+};
 use crate::golden::{Golden, has_every_variant};
 use crate::host_error::HostError;
 use crate::invocation::InvocationStatus;
@@ -161,11 +163,7 @@ fn golden_messages_between_nodes() {
         GATHER_VERSION,
         &PrepareRequest { module },
     );
-    let mut program = Program {
-        module,
-        function,
-        env: Default::default(),
-    };
+    let mut program = Program::new(module, function, Default::default());
     let without_env = golden.stored("snapshot-request", Vec::new);
     assert_eq!(
         Program::decode(&without_env).unwrap().as_ref(),
@@ -174,6 +172,12 @@ fn golden_messages_between_nodes() {
     program.env.insert("KEY".into(), "value".into());
     golden.holds(
         "snapshot-request-with-env",
+        &program.encode().unwrap(),
+        |bytes| Program::decode(bytes).unwrap().unwrap().encode().unwrap(),
+    );
+    program.ends_at = Some(Lookup::Secret(crate::SecretName::parse("TOKEN").unwrap()));
+    golden.holds(
+        "snapshot-request-with-end",
         &program.encode().unwrap(),
         |bytes| Program::decode(bytes).unwrap().unwrap().encode().unwrap(),
     );

@@ -33,6 +33,7 @@ mod scripts;
 mod sdk_calls;
 mod sdk_uploads;
 mod sdks;
+mod secrets_in_environment;
 mod sites;
 mod sleepers;
 mod snapshots;

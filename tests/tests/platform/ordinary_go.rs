@@ -51,12 +51,8 @@ async fn check_habits(orama: &Orama, url: &str, build: &str) {
             .await
             .expect_code(0)
             .all();
-        assert!(
-            deployed.contains("reads TOKEN from the environment"),
-            "{deployed}"
-        );
-        assert_eq!(deployed.matches("warning").count(), 1, "{deployed}");
-        let expected = format!("[{greeting} {greeting} ]");
+        assert!(!deployed.contains("warning"), "{deployed}");
+        let expected = format!("[{greeting} {greeting} hidden]");
         eventually(async || {
             assert_eq!(get("/env").await, expected);
             let function = orama.json(&["function", "get", "app"]).await;

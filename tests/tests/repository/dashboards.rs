@@ -54,6 +54,7 @@ fn referenced_metrics_exist() {
         "actors/src",
         "node/cli/src",
         "node/src",
+        "proto/src",
     ] {
         sources(&root().join(part), &mut text);
     }

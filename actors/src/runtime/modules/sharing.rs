@@ -2,7 +2,6 @@
 //!
 //! The code runs unchecked. So it comes only from members, which hold every key anyway, and only from their own cache.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +13,7 @@ use orama_cluster::{CallError, Callers, Cluster, Declined, Incoming, Lane, Mesh,
 use orama_proto::gather::Program;
 use orama_proto::limits::MIB;
 use orama_proto::topology::Member;
-use orama_proto::{ContentId, FunctionName, NodeId};
+use orama_proto::{ContentId, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
@@ -36,25 +35,19 @@ const BUSY_RETRY_DELAY: Duration = Duration::from_millis(20);
 pub(super) enum Code {
     Module(ContentId),
     Engine(ContentId),
-    Snapshot(ContentId, FunctionName),
-    SnapshotWithEnv(Program),
+    Snapshot(Program),
 }
 
 impl Code {
     pub(super) fn snapshot(program: &Program) -> Self {
-        if program.env.is_empty() {
-            Self::Snapshot(program.module, program.function.clone())
-        } else {
-            Self::SnapshotWithEnv(program.clone())
-        }
+        Self::Snapshot(program.clone())
     }
 
     fn name(&self) -> CodeName {
         match self {
             Self::Module(cid) => CodeName::module(cid),
             Self::Engine(id) => CodeName::engine(id),
-            Self::Snapshot(module, function) => CodeName::snapshot(&without_env(module, function)),
-            Self::SnapshotWithEnv(program) => CodeName::snapshot(program),
+            Self::Snapshot(program) => CodeName::snapshot(program),
         }
     }
 
@@ -62,17 +55,8 @@ impl Code {
     fn program(&self) -> Option<Program> {
         match self {
             Self::Module(_) | Self::Engine(_) => None,
-            Self::Snapshot(module, function) => Some(without_env(module, function)),
-            Self::SnapshotWithEnv(program) => Some(program.clone()),
+            Self::Snapshot(program) => Some(program.clone()),
         }
-    }
-}
-
-fn without_env(module: &ContentId, function: &FunctionName) -> Program {
-    Program {
-        module: *module,
-        function: function.clone(),
-        env: BTreeMap::new(),
     }
 }
 

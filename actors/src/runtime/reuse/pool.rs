@@ -95,6 +95,10 @@ impl IdlePool {
         }
     }
 
+    pub(crate) fn meta(&self) -> Option<&MetaStore> {
+        self.meta.get()
+    }
+
     pub(super) fn secrets_version(&self, namespace: &Namespace) -> u64 {
         let meta = self.meta.get();
         meta.map_or(0, |meta| meta.secrets_version(namespace))

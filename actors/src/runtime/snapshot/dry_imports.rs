@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use orama_proto::function::FIND_VARIABLE;
+use orama_proto::gather::Lookup;
 use parking_lot::Mutex;
 use wasmtime::{Caller, Extern, ExternType, Func, Instance, Ref, Store};
 
@@ -10,19 +12,20 @@ use super::image::TABLE;
 use super::resume::Frame;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::WASI;
-use crate::runtime::memory::split;
-use crate::runtime::wasi;
+use crate::runtime::memory::{Slice, split};
+use crate::runtime::wasi::{self, Variable};
 
 /// The script's clock advances by this much each time it is read.
 const CLOCK_STEP_NANOS: u64 = 1000;
 const REALTIME: u32 = 0;
+/// The most names that a start-up may look up in vain. Every invocation checks that they are still not set.
+const MISSED_MAX: usize = 256;
 /// The WASI functions that every program calls during its start-up, always with the same result. The clock and
 /// random numbers are not listed, because only some of those calls belong to the start-up.
-const START_UP: [&str; 9] = [
+const START_UP: [&str; 8] = [
     "args_get",
     "args_sizes_get",
     "environ_get",
-    "environ_sizes_get",
     "fd_fdstat_get",
     "fd_fdstat_set_flags",
     "fd_prestat_get",
@@ -37,7 +40,20 @@ pub(super) struct Reached(pub(super) End);
 /// The state that the host functions of a run share.
 pub(super) struct DryRunState {
     pub(super) script: Script,
+    pub(super) missed: Vec<Lookup>,
     pub(super) frames: Result<Vec<Frame>, String>,
+}
+
+impl DryRunState {
+    /// Records a lookup that finds nothing. Returns false if the run ends at it instead.
+    fn misses(&mut self, lookup: Lookup, ends_at: &Option<Lookup>) -> bool {
+        if self.missed.contains(&lookup) {
+            return true;
+        }
+        let continues = ends_at.as_ref() != Some(&lookup) && self.missed.len() < MISSED_MAX;
+        self.missed.extend(continues.then_some(lookup));
+        continues
+    }
 }
 
 /// Ends a run at the call of an import.
@@ -93,6 +109,7 @@ pub(super) fn imports(
             return Err("it has an import that is not a function".into());
         };
         let shared = shared.clone();
+        let ends_at = subject.program.ends_at.clone();
         let function = match (import.module() == WASI, import.name()) {
             (true, "clock_time_get") => Func::wrap(
                 &mut *store,
@@ -127,6 +144,42 @@ pub(super) fn imports(
                     Ok(0_u32)
                 },
             ),
+            (true, "environ_sizes_get") => Func::wrap(
+                &mut *store,
+                move |mut caller: Caller<'_, Guest>, count: u32, size: u32| {
+                    if caller.data().wants_secrets
+                        && !shared.lock().misses(Lookup::AllSecrets, &ends_at)
+                    {
+                        return Err(reached(&mut caller, &shared, index));
+                    }
+                    wasi::environ_sizes(&mut caller, count, size)
+                },
+            ),
+            (false, FIND_VARIABLE) => Func::wrap(
+                &mut *store,
+                move |mut caller: Caller<'_, Guest>,
+                      ptr: u32,
+                      len: u32,
+                      out_ptr: u32,
+                      out_len: u32| {
+                    let buffer = Slice {
+                        ptr: out_ptr,
+                        len: out_len,
+                    };
+                    match wasi::variable(&mut caller, Slice { ptr, len })? {
+                        Variable::Value(value) => {
+                            wasi::put_value(&mut caller, buffer, value.as_bytes())
+                        }
+                        Variable::Secret(lookup) => {
+                            let is_missed = shared.lock().misses(lookup, &ends_at);
+                            is_missed
+                                .then_some(0)
+                                .ok_or_else(|| reached(&mut caller, &shared, index))
+                        }
+                        Variable::Unset => Ok(0),
+                    }
+                },
+            ),
             // The linker's version can wait for a streamed body, which a synchronous run does not allow.
             (true, name @ "fd_read") if until.may_call(name) => {
                 Func::wrap(&mut *store, wasi::read_without_waiting)
@@ -159,7 +212,11 @@ fn out_of_bounds() -> wasmtime::Error {
 }
 
 /// Makes the run end before a Go program's first number from `math/rand`.
-pub(super) fn intercept_draws(subject: Subject<'_>, instance: &Instance, store: &mut Store<Guest>) -> wasmtime::Result<()> {
+pub(super) fn intercept_draws(
+    subject: Subject<'_>,
+    instance: &Instance,
+    store: &mut Store<Guest>,
+) -> wasmtime::Result<()> {
     for draw in subject.draws {
         let table = instance.get_table(&mut *store, TABLE);
         let table = table.ok_or_else(|| wasmtime::Error::msg("it has no table"))?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
-use orama_proto::gather::Program;
+use orama_proto::gather::{Lookup, Program};
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::MEMORY_MAX_MB;
@@ -17,9 +17,7 @@ use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use wasm_encoder::ValType;
-use wasmtime::{
-    Extern, Instance, Linker, PoolConcurrencyLimitError, Store, Trap, Val,
-};
+use wasmtime::{Extern, Instance, Linker, PoolConcurrencyLimitError, Store, Trap, Val};
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use super::dry_imports::{DryRunState, Reached, imports, intercept_draws};
@@ -55,8 +53,17 @@ pub(super) struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    pub(super) fn new(module: &'a PreparedModule, linker: &'a Linker<Guest>, program: &'a Program) -> Self {
-        Self { module, linker, program, draws: &[] }
+    pub(super) fn new(
+        module: &'a PreparedModule,
+        linker: &'a Linker<Guest>,
+        program: &'a Program,
+    ) -> Self {
+        Self {
+            module,
+            linker,
+            program,
+            draws: &[],
+        }
     }
 }
 
@@ -149,6 +156,8 @@ pub(super) struct Run {
     pub(super) state: State,
     pub(super) output: Vec<u8>,
     pub(super) script: Script,
+    /// Its lookups of secrets in order, all of which found nothing.
+    pub(super) missed: Vec<Lookup>,
     /// The call stack, innermost frame first, if the engine tracks it.
     pub(super) frames: Vec<Frame>,
     /// The duration since the instance was created.
@@ -156,11 +165,7 @@ pub(super) struct Run {
 }
 
 /// Runs a guest. This blocks, and the epoch ticker must be running.
-pub(super) fn run_dry(
-    subject: Subject<'_>,
-    until: Until,
-    script: Script,
-) -> Result<Run, String> {
+pub(super) fn run_dry(subject: Subject<'_>, until: Until, script: Script) -> Result<Run, String> {
     let mut store = store(subject)?;
     let run = run(&mut store, subject, until, script);
     warm_memory::release_pages(&mut store);
@@ -183,7 +188,9 @@ pub(super) fn shortest_run(
 }
 
 fn store(subject: Subject<'_>) -> Result<Store<Guest>, String> {
-    let Subject { module, program, .. } = subject;
+    let Subject {
+        module, program, ..
+    } = subject;
     let stdout = match module.mode {
         Mode::Command { .. } => Stdout::Result(Output::default()),
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
@@ -205,6 +212,7 @@ fn run(
 ) -> Result<Run, String> {
     let shared = Arc::new(Mutex::new(DryRunState {
         script,
+        missed: Vec::new(),
         frames: Ok(Vec::new()),
     }));
     let module = subject.module;
@@ -249,6 +257,7 @@ fn run(
     Ok(Run {
         frames: std::mem::replace(&mut shared.frames, Ok(Vec::new()))?,
         script: shared.script,
+        missed: std::mem::take(&mut shared.missed),
         end,
         state: State {
             memory: match until {

@@ -11,7 +11,7 @@ mod resume;
 
 use std::time::Duration;
 
-use orama_proto::gather::Program;
+use orama_proto::gather::{Lookup, Program};
 use serde::{Deserialize, Serialize};
 use wasmtime::{Linker, Module};
 
@@ -59,6 +59,8 @@ pub(crate) struct ResumeState {
     script: Script,
     /// The random numbers that must differ between instances.
     pub(crate) random: RandomState,
+    /// The secrets that the start-up looked up, in order. The snapshot is valid only while none of them is set.
+    pub(crate) missed: Vec<Lookup>,
 }
 
 impl ResumeState {
@@ -119,11 +121,15 @@ pub(crate) fn take(
             _ => RandomState::find(origin, wasm, &first, &other),
         };
         let additions = match (&original.mode, &first.end) {
-            (Mode::Command { .. }, end) if origin == Origin::StandardGo => go::resumption(wasm, end),
+            (Mode::Command { .. }, end) if origin == Origin::StandardGo => {
+                go::resumption(wasm, end)
+            }
             (Mode::Command { .. }, End::Import(_)) => {
                 suspend(*start_up, seed).and_then(|frames| resume::copies(wasm, &frames))
             }
-            (Mode::Reactor { .. }, End::Function(_)) => Err("it draws random numbers while it initialises".into()),
+            (Mode::Reactor { .. }, End::Function(_)) => {
+                Err("it draws random numbers while it initialises".into())
+            }
             (Mode::Reactor { .. }, End::Done(0)) => Ok(Additions::entry(
                 "_initialize",
                 &Functions::read(wasm)?,
@@ -156,6 +162,7 @@ fn snapshot(
             resumed: Some(Box::new(ResumeState {
                 script: run.script,
                 random,
+                missed: run.missed.clone(),
             })),
             // If the memory has grown, the guest has used the headroom, so it counts against the limit.
             headroom: if has_grown && !original.headroom.unused {
@@ -213,7 +220,13 @@ pub(crate) fn compare(
     let Some(resumed) = &snapshot.resumed else {
         return Err("it is not a snapshot".into());
     };
-    let run = |module, script| run_dry(Subject::new(module, linker, program), Until::LeavesWasi, script);
+    let run = |module, script| {
+        run_dry(
+            Subject::new(module, linker, program),
+            Until::LeavesWasi,
+            script,
+        )
+    };
     let from_start: Run = run(original, script(resumed.script.seed))?;
     let from_snapshot: Run = run(snapshot, resumed.script)?;
     let checks = [

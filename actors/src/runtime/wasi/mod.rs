@@ -19,7 +19,7 @@ use super::import::Import;
 use super::memory::Fault;
 pub(crate) use errno::Errno;
 pub(crate) use fd::read_without_waiting;
-pub(crate) use process::variable_problem;
+pub(crate) use process::{Variable, environ_sizes, put_value, variable, variable_problem};
 pub(crate) use stdio::Stdio;
 
 /// All functions of `wasi_snapshot_preview1`.

@@ -1,12 +1,15 @@
 //! Arguments, environment, exit, random numbers.
 
+use orama_proto::SecretName;
+use orama_proto::gather::Lookup;
 use wasmtime::Caller;
+use zeroize::Zeroizing;
 
 use super::{Errno, to_errno};
 use crate::runtime::Stop;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
-use crate::runtime::memory::split;
+use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 use crate::runtime::waits::WaitKind;
 
@@ -14,7 +17,7 @@ pub(super) const TABLE: &[Import] = &[
     import!([no_effect, errno] args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(put_list(c, args, argv, buffer))),
     import!([no_effect, errno] args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(put_sizes(c, args, count, size))),
     import!([no_effect, errno] environ_get(list: u32, buffer: u32) -> u32 = |c, list, buffer| to_errno(put_list(c, environ, list, buffer))),
-    import!([no_effect, errno] environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(put_sizes(c, environ, count, size))),
+    import!([no_effect, errno] environ_sizes_get(count: u32, size: u32) -> u32 = environ_sizes),
     import!([no_effect, errno] proc_exit(code: u32) = exit),
     import!([no_effect, errno] proc_raise(signal: u32) -> u32 = |_, _| to_errno(Err(Errno::NOTSUP))),
     import!([no_effect, errno] async random_get(buffer: u32, len: u32) -> u32 = random_get),
@@ -43,7 +46,65 @@ fn environ(guest: &Guest) -> Vec<String> {
         let variables = guest.function.spec.env_vars.iter();
         entries.extend(variables.map(|(name, value)| format!("{name}={value}")));
     }
+    entries.extend(guest.listed_secrets.iter().cloned());
     entries
+}
+
+pub(crate) fn environ_sizes(
+    caller: &mut Caller<'_, Guest>,
+    count: u32,
+    size: u32,
+) -> Result<u32, wasmtime::Error> {
+    to_errno(put_sizes(caller, environ, count, size))
+}
+
+/// What a name in the environment stands for.
+pub(crate) enum Variable {
+    Value(String),
+    /// It depends on the namespace's secrets.
+    Secret(Lookup),
+    Unset,
+}
+
+/// Reads the name that a guest passes to `find_variable`. An empty one asks for the names of all secrets.
+pub(crate) fn variable(
+    caller: &mut Caller<'_, Guest>,
+    name: Slice,
+) -> Result<Variable, wasmtime::Error> {
+    let (memory, guest) = split(caller);
+    let name = memory.get(name).map_err(|_| outside_of_memory())?;
+    Ok(match std::str::from_utf8(name) {
+        Ok("") => Variable::Secret(Lookup::AllSecrets),
+        Ok(SNAPSHOT_VARIABLE) if guest.becomes_snapshot => Variable::Value("1".into()),
+        Ok(SNAPSHOT_VARIABLE) | Err(_) => Variable::Unset,
+        Ok(name) => match (
+            guest.function.spec.env_vars.get(name),
+            SecretName::parse(name),
+        ) {
+            (Some(value), _) => Variable::Value(value.clone()),
+            (None, Ok(name)) => Variable::Secret(Lookup::Secret(name)),
+            (None, Err(_)) => Variable::Unset,
+        },
+    })
+}
+
+/// Writes the value of a variable if it fits, and returns the result of `find_variable`.
+pub(crate) fn put_value(
+    caller: &mut Caller<'_, Guest>,
+    buffer: Slice,
+    value: &[u8],
+) -> Result<u32, wasmtime::Error> {
+    if value.len() <= buffer.len as usize {
+        let (mut memory, _) = split(caller);
+        memory
+            .write(buffer.ptr, value)
+            .map_err(|_| outside_of_memory())?;
+    }
+    Ok(u32::try_from(value.len() + 1)?)
+}
+
+fn outside_of_memory() -> wasmtime::Error {
+    wasmtime::Error::msg("find_variable got a pointer outside of the memory")
 }
 
 /// Why a variable cannot be passed through WASI, if it cannot.
@@ -74,7 +135,7 @@ fn put_list(
     mut buffer: u32,
 ) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
-    let texts = texts(guest);
+    let texts = Zeroizing::new(texts(guest));
     let (count, bytes) = sizes(&texts)?;
     if count == 0 {
         return Ok(());
@@ -82,12 +143,13 @@ fn put_list(
     // Both ranges are checked before anything is written.
     memory.check(list, count * 4)?;
     memory.check(buffer, bytes)?;
-    for mut text in texts {
-        text.push('\0');
+    for text in texts.iter() {
         memory.put_u32(list, buffer)?;
         memory.write(buffer, text.as_bytes())?;
         list += 4;
         buffer += u32::try_from(text.len()).map_err(|_| Errno::INVAL)?;
+        memory.write(buffer, &[0])?;
+        buffer += 1;
     }
     Ok(())
 }
@@ -99,7 +161,7 @@ fn put_sizes(
     size_ptr: u32,
 ) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
-    let (count, size) = sizes(&texts(guest))?;
+    let (count, size) = sizes(&Zeroizing::new(texts(guest)))?;
     memory.put_u32(count_ptr, count)?;
     Ok(memory.put_u32(size_ptr, size)?)
 }

@@ -2,7 +2,7 @@
 
 mod build_lock;
 mod cargo;
-pub(super) mod environment;
+mod environment;
 mod esbuild;
 mod go_jumps;
 mod go_overlay;
@@ -22,6 +22,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
 use orama_proto::ContentId;
+use orama_proto::function::WANTS_ENV_EXPORT;
 use orama_proto::limits::WASM_MAX_BYTES;
 use serde_json::json;
 use tokio::process::Command;
@@ -169,8 +170,9 @@ pub async fn build(
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
     check_wasm(part, &bytes)?;
-    if matches!(tool, Tool::Go(_) | Tool::TinyGo(_) | Tool::Cargo(_))
-        && let Some(marked) = environment::add_export(&bytes)
+    let is_compiled = matches!(tool, Tool::Go(_) | Tool::TinyGo(_) | Tool::Cargo(_));
+    if (is_compiled || super::project::exports(&bytes, WANTS_ENV_EXPORT))
+        && let Some(marked) = environment::add_exports(&bytes)
     {
         bytes = marked;
         fs::write(part, &bytes).map_err(CliError::file("cannot change", part))?;

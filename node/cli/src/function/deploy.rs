@@ -22,9 +22,7 @@ use super::super::error::{ApiFailure, CliError, Result};
 use super::super::interrupt::Interrupt;
 use super::super::output::{printable, seconds};
 use super::advice;
-use super::build::{
-    BuildLock, BuildRecord, MARK, build, environment, external_sources, warn_of_sockets,
-};
+use super::build::{BuildLock, BuildRecord, MARK, build, external_sources, warn_of_sockets};
 use super::class_changes;
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
@@ -347,7 +345,6 @@ pub(super) async fn prepare_module(
         current_module(app, client, project, args).await?
     };
     warn_of_sockets(&module, &mut app.out);
-    environment::warn_of_empty_variables(app, client, project).await;
     Ok(module)
 }
 

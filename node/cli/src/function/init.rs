@@ -177,7 +177,7 @@ const RUST: Template = Template {
     ],
     sdk: sdk_files!("rust/orama-fn":
         "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/descriptor.rs"
-        "src/durable.rs" "src/error.rs" "src/frames.rs"
+        "src/durable.rs" "src/environment.rs" "src/error.rs" "src/frames.rs"
         "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/json/parser.rs" "src/lib.rs"
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
         "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"

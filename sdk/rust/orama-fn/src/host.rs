@@ -45,11 +45,6 @@ extern "C" fn orama_alloc(size: usize) -> *mut u8 {
     Box::into_raw(memory).cast()
 }
 
-/// Makes the host pass `env` as environment variables. It is never called.
-#[cfg(target_family = "wasm")]
-#[no_mangle]
-extern "C" fn orama_wants_env() {}
-
 /// Takes ownership of a byte result: `pointer << 32 | length`, or 0 for none.
 #[cfg(target_family = "wasm")]
 pub fn take_result(result: u64) -> Vec<u8> {

@@ -27,6 +27,8 @@ mod context;
 pub mod db;
 mod descriptor;
 mod durable;
+#[cfg(target_os = "wasi")]
+mod environment;
 mod error;
 mod frames;
 mod host;

@@ -125,7 +125,7 @@ const WITHOUT_ROW: [(&str, &str); 7] = [
     ),
     (
         "they only read the invocation, or write its log",
-        "find_env get_caller_claim get_caller_jwt_subject get_caller_wallet get_env get_http_request
+        "check_event find_env find_variable get_caller_claim get_caller_jwt_subject get_caller_wallet get_env get_http_request
          get_request_id get_time_left get_trigger get_ws_client_id last_error log_error log_handler_failure log_info
          log_stdout log_warn message_bytes",
     ),

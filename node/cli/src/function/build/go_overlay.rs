@@ -2,8 +2,10 @@
 //! `-overlay`, so the project is not changed.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
+use orama_proto::function::FIND_VARIABLE;
 use serde_json::json;
 use tempfile::TempDir;
 use wasmparser::{Parser, Payload};
@@ -41,6 +43,11 @@ const WARM_UP: [(&str, &str); 3] = [
 ];
 const ROUND_TRIP: &str = include_str!("go_overlay/round_trip.go.txt");
 const TRANSPORT: &str = include_str!("go_overlay/transport.go.txt");
+const SECRETS: &str = include_str!("go_overlay/secrets.go.txt");
+/// The functions of the package `syscall` that [`SECRETS`] wraps.
+const ENVIRONMENT: [&str; 4] = ["Getenv", "Unsetenv", "Clearenv", "Environ"];
+/// The name of a function of [`SECRETS`] in a module.
+pub(super) const LOOKS_UP_SECRETS: &str = "syscall.platformLookUp\0";
 const SDK: &str = "orama/fn";
 const SDK_CLIENT: &str = "orama/fn/httpclient";
 const DEFAULT_TRANSPORT_FILE: &str = "httpclient/default_transport_wasm.go";
@@ -131,12 +138,31 @@ impl Overlay {
             .retain(|path, _| !path.starts_with(WARM_UP_PACKAGE));
     }
 
+    /// Makes `os.Getenv` and `os.Environ` find secrets.
+    pub(super) fn add_secrets(&mut self, packages: &Dependencies) -> Result<()> {
+        let Some(syscall) = packages.dir("syscall") else {
+            return Ok(());
+        };
+        let original = syscall.join("env_unix.go");
+        let mut source =
+            fs::read_to_string(&original).map_err(CliError::file("cannot read", &original))?;
+        for name in ENVIRONMENT {
+            source = source.replace(&format!("\nfunc {name}("), &format!("\nfunc copied{name}("));
+        }
+        let syscall = self.replaceable(syscall, "syscall")?;
+        self.add(&syscall.join("env_unix.go").to_string_lossy(), &source)?;
+        self.add(
+            &syscall.join("orama_added_secrets.go").to_string_lossy(),
+            SECRETS,
+        )
+    }
+
     /// Sends the requests of every `http.Transport` through the node. The linker drops this code if there are none.
     pub(super) fn add_transport(&mut self, packages: &Dependencies) -> Result<()> {
         let Some(http) = packages.dir("net/http") else {
             return Ok(());
         };
-        let http = self.replaceable(http)?;
+        let http = self.replaceable(http, "net/http")?;
         self.add(&http.join("roundtrip.go").to_string_lossy(), ROUND_TRIP)?;
         let client = self.add_client(packages)?;
         self.add(
@@ -187,16 +213,23 @@ impl Overlay {
     }
 
     /// Go replaces no file in its module cache, which holds the toolchains that it has downloaded. A link hides that.
-    fn replaceable(&mut self, http: &Path) -> Result<PathBuf> {
+    fn replaceable(&mut self, dir: &Path, package: &str) -> Result<PathBuf> {
         let is_downloaded =
             |goroot: &&Path| goroot.to_string_lossy().contains("/golang.org/toolchain@");
-        let Some(goroot) = http.ancestors().nth(3).filter(is_downloaded) else {
-            return Ok(http.to_owned());
+        let package = Path::new("src").join(package);
+        let Some(goroot) = dir
+            .ancestors()
+            .nth(package.iter().count())
+            .filter(is_downloaded)
+        else {
+            return Ok(dir.to_owned());
         };
         let link = self.dir.path().join("goroot");
-        std::os::unix::fs::symlink(goroot, &link)
-            .map_err(CliError::file("cannot create", &link))?;
-        Ok(self.goroot.insert(link).join("src/net/http"))
+        if self.goroot.is_none() {
+            std::os::unix::fs::symlink(goroot, &link)
+                .map_err(CliError::file("cannot create", &link))?;
+        }
+        Ok(self.goroot.insert(link).join(package))
     }
 
     /// Returns whether the module lacks anything.
@@ -241,7 +274,9 @@ fn imports_host_function(module: &[u8]) -> bool {
     Parser::new(0).parse_all(module).any(|part| match part {
         Ok(Payload::ImportSection(section)) => {
             let mut imports = section.into_imports().flatten();
-            imports.any(|import| import.module != "wasi_snapshot_preview1")
+            imports.any(|import| {
+                import.module != "wasi_snapshot_preview1" && import.name != FIND_VARIABLE
+            })
         }
         _ => false,
     })

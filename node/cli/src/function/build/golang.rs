@@ -89,6 +89,7 @@ impl<'a> Compiler<'a> {
         if takes_overlay && !has_default_overlay {
             packages = self.dependencies(project).await;
         }
+        build.overlay.add_secrets(&packages)?;
         build.overlay.add_transport(&packages)?;
         if !build.run_with_warm_up(&packages).await? {
             build.run().await?;

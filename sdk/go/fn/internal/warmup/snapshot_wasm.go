@@ -1,29 +1,12 @@
 package warmup
 
-import (
-	"bytes"
-	"os"
-	"unsafe"
-)
+import "unsafe"
 
-//go:wasmimport wasi_snapshot_preview1 environ_sizes_get
-func environSizes(count, size unsafe.Pointer) uint32
+//go:wasmimport env find_variable
+func findVariable(name unsafe.Pointer, nameLen uint32, buffer unsafe.Pointer, bufferLen uint32) uint32
 
-//go:wasmimport wasi_snapshot_preview1 environ_get
-func environ(pointers, text unsafe.Pointer) uint32
-
-// IsBeforeSnapshot asks the host for its first variable. Go's copy of the environment still has ORAMA_SNAPSHOT after
-// the snapshot.
+// IsBeforeSnapshot asks the host. Go's copy of the environment still has ORAMA_SNAPSHOT after the snapshot.
 func IsBeforeSnapshot() bool {
-	if os.Getenv("ORAMA_SNAPSHOT") == "" {
-		return false
-	}
-	var count, size uint32
-	if environSizes(unsafe.Pointer(&count), unsafe.Pointer(&size)) != 0 || count == 0 {
-		return false
-	}
-	pointers := make([]uint32, count)
-	text := make([]byte, size)
-	failure := environ(unsafe.Pointer(&pointers[0]), unsafe.Pointer(&text[0]))
-	return failure == 0 && bytes.HasPrefix(text, []byte("ORAMA_SNAPSHOT="))
+	name := []byte("ORAMA_SNAPSHOT")
+	return findVariable(unsafe.Pointer(&name[0]), uint32(len(name)), nil, 0) != 0
 }
