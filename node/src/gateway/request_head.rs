@@ -25,8 +25,10 @@ const BROWSER_SCHEMES: [&str; 4] = ["Basic", "Digest", "Negotiate", "NTLM"];
 pub(super) enum Purpose {
     /// It responds to the request.
     Request,
-    /// It accepts or rejects a WebSocket.
+    /// It accepts or rejects a WebSocket, as it does any other request.
     Handshake,
+    /// It handles the opening, the frames and the closing of a WebSocket.
+    SocketHandlers,
     /// It handles a plain frame of the WebSocket that the request has opened.
     Frame,
     /// It runs later. The request gets 202.
@@ -59,7 +61,8 @@ pub(super) fn to_json(
             client_ip: client_ip_header.then_some(client),
             is_shown,
             is_response_unsent: matches!(purpose, Purpose::Frame | Purpose::Queued),
-            is_cross_origin_frame: purpose == Purpose::Frame && is_cross_origin(request, client),
+            is_cross_origin_socket: matches!(purpose, Purpose::Frame | Purpose::SocketHandlers)
+                && is_cross_origin(request, client),
         },
         client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
     };
@@ -85,8 +88,8 @@ struct Headers<'a> {
     is_shown: &'a dyn Fn(&str) -> bool,
     /// Whether only the body of the function's response is used, without its status and headers.
     is_response_unsent: bool,
-    /// CORS does not apply to WebSockets, and a function that only handles frames does not expect to check `Origin`.
-    is_cross_origin_frame: bool,
+    /// CORS does not apply to WebSockets, and a handler of frames does not expect to check `Origin`.
+    is_cross_origin_socket: bool,
 }
 
 impl Headers<'_> {
@@ -97,7 +100,7 @@ impl Headers<'_> {
             || self.client_ip.is_some() && name == CLIENT_IP
             || self.scheme.is_some() && name == X_FORWARDED_PROTO
             || self.is_response_unsent && self.asks_for_altered_body(name)
-            || self.is_cross_origin_frame && self.is_browser_credential(name)
+            || self.is_cross_origin_socket && self.is_browser_credential(name)
     }
 
     /// Whether the header permits an encoded, partial or absent body, which only a status or header would explain.

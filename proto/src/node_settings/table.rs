@@ -90,7 +90,7 @@ settings! {
     /// The gateway's URL behind a proxy; the URLs shown for functions and sites take their scheme and port from it
     public_url: flag("URL").shown_as("that of the request") => Option<Origin>, optional(origin);
     /// Remove the Domain attribute from cookies that a site sets, unless it names one of the site's custom domains
-    isolate_cookies: flag("BOOL").default("false") => bool, boolean;
+    isolate_cookies: flag("BOOL").default("true") => bool, boolean;
     /// How long to keep accepting requests after SIGTERM while /readyz already fails; Ctrl-C skips the delay
     drain_delay: flag("TIME").default("5s").dev("0s") => Duration, up_to_a_day;
     /// Grace period for in-flight requests at shutdown, such as 30s

@@ -168,8 +168,7 @@ async fn a_frame_from_another_origin_has_no_cookie() {
         }
     }
 
-    // An open handler can reject the client.
-    let script = "export default { open: (socket) => socket.send(socket.request.headers.get('cookie')), frame() {} };";
+    let script = "export default { open: (socket) => socket.send(socket.request.headers.get('cookie') ?? 'none'), frame() {} };";
     for mode in ["ws_events", "ws_persistent"] {
         let name = mode.replace('_', "-");
         let handler = Deploy::new(&name, &guests::script(script))
@@ -177,12 +176,14 @@ async fn a_frame_from_another_origin_has_no_cookie() {
             .metadata(mode, json!(true));
         owner.deploy(handler).await;
         let path = format!("/v1/functions/{name}/ws?namespace=shop");
-        let headers = [
-            ("cookie", "session=ada"),
-            ("origin", "https://other.example"),
-        ];
-        let (mut socket, _) = Socket::with_headers(&own, &path, &headers).await.unwrap();
-        assert_eq!(socket.next().await.unwrap(), "session=ada");
+        for (origin, cookie) in [
+            (own.as_str(), "session=ada"),
+            ("https://other.example", "none"),
+        ] {
+            let headers = [("cookie", "session=ada"), ("origin", origin)];
+            let (mut socket, _) = Socket::with_headers(&own, &path, &headers).await.unwrap();
+            assert_eq!(socket.next().await.unwrap(), cookie);
+        }
     }
 }
 

@@ -63,7 +63,7 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
     let parent_domain_cookie = "a=1; Domain=example.com";
     assert_eq!(
         returned_header(&node, SHOP_HOST, "set-cookie", parent_domain_cookie).await,
-        parent_domain_cookie
+        "a=1"
     );
     node.tenant("other").await;
     for (domain, namespace) in [
@@ -79,9 +79,6 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
             .await;
         assert!([200, 201].contains(&added.status), "{added:?}");
     }
-    node.stop().await;
-    node.reconfigure(|builder| builder.env("ORAMA_ISOLATE_COOKIES", "true"));
-    node.start_again().await;
     for (host, cookie, expected) in [
         (SHOP_HOST, parent_domain_cookie, "a=1"),
         (
@@ -111,6 +108,12 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
             expected
         );
     }
+
+    node.stop().await;
+    node.reconfigure(|builder| builder.env("ORAMA_ISOLATE_COOKIES", "false"));
+    node.start_again().await;
+    let shared = returned_header(&node, SHOP_HOST, "set-cookie", parent_domain_cookie).await;
+    assert_eq!(shared, parent_domain_cookie);
 }
 
 /// Checks a function `shop/NAME` that redirects to its query string. It must be the site of its namespace.

@@ -209,13 +209,14 @@ async fn assets_are_served_and_versioned_with_their_function() {
     let mut second = Node::start().await;
     operator(&second).ok(&["restore", &backup]).await;
     second.crash_and_restart().await;
-    for (path, content) in [
-        ("/", "one"),
-        ("/v1/invoke/shop/site@3/", "two"),
-        (address["path"].as_str().unwrap(), "about"),
-    ] {
+    for (path, content) in [("/", "one"), (address["path"].as_str().unwrap(), "about")] {
         assert_eq!(get(&second, "shop.example", path, "").await.text(), content);
     }
+    let older = second
+        .client_for(&tenant)
+        .get("/v1/invoke/shop/site@3/")
+        .await;
+    assert_eq!(older.text(), "two");
     second
         .admin(Method::DELETE, "/v1/admin/namespaces/shop", None)
         .await
@@ -286,6 +287,11 @@ async fn signed_file_urls_need_no_credential() {
         let file = get(&node, host, path, "").await.expect(200);
         assert_eq!((file.text(), file.header("content-type")), ("<svg/>", kind));
         assert_eq!(file.header("x-frame-options"), "SAMEORIGIN");
+        let policy = file.headers.get("content-security-policy");
+        assert_eq!(
+            policy.is_some_and(|it| it == "sandbox"),
+            kind != "image/png"
+        );
         assert!(
             file.header("content-disposition").starts_with(disposition),
             "{host} {path}"

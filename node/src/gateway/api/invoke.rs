@@ -338,7 +338,10 @@ impl Api {
         let sets_ip = function.is_some_and(|function| function.spec.options.client_ip_header);
         let request = &call.request;
         let kind = call.route.kind;
-        let is_upgrade = matches!(purpose, Purpose::Handshake | Purpose::Frame);
+        let is_upgrade = matches!(
+            purpose,
+            Purpose::Handshake | Purpose::SocketHandlers | Purpose::Frame
+        );
         let stripped = is_upgrade.then(|| strip_from_query(request.query_string(), is_shown));
         let query = stripped.as_deref().unwrap_or(request.query_string());
         request_head::to_json(

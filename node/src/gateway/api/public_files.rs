@@ -56,10 +56,9 @@ impl Api {
             None => "public, max-age=31536000, immutable".to_owned(),
             Some(remaining) => format!("private, max-age={remaining}, immutable"),
         };
-        // Files that can run scripts are shown inline only on the namespace's own host. Other origins are shared with
-        // other tenants.
-        let is_inline = media_type::is_passive(&content_type)
-            || call.host_namespace.as_ref() == Some(&namespace);
+        // Other hosts are shared with other tenants, so a document is only downloaded there.
+        let is_passive = media_type::is_passive(&content_type);
+        let is_inline = is_passive || call.host_namespace.as_ref() == Some(&namespace);
         let disposition = if is_inline { "inline" } else { "attachment" };
         let mut response = file_response(
             call,
@@ -71,7 +70,8 @@ impl Api {
             disposition,
         );
         download::set(&mut response, X_FRAME_OPTIONS, "SAMEORIGIN");
-        if !is_inline {
+        // It may be an upload, so it gets an origin of its own, without scripts and forms.
+        if !is_passive {
             download::set(&mut response, CONTENT_SECURITY_POLICY, "sandbox");
         }
         Ok(response)

@@ -2,8 +2,9 @@
 
 use orama_tests::LAST_RELEASE;
 
+use super::cases::Headers;
 use super::observation::Difference;
-use super::programs::Program;
+use super::programs::{Function, Program};
 
 struct Allowed {
     /// A phrase of its entry in `CHANGELOG.md`.
@@ -13,7 +14,21 @@ struct Allowed {
     covers: fn(&Difference) -> bool,
 }
 
-const ALLOWED: &[Allowed] = &[];
+const ALLOWED: &[Allowed] = &[Allowed {
+    changelog: "A socket from another origin has no `Cookie`",
+    programs: &[
+        Program::Go,
+        Program::Rust,
+        Program::JavaScript,
+        Program::Worker,
+    ],
+    covers: |it| {
+        matches!(it.case.function, Function::Events | Function::Persistent)
+            && matches!(it.case.headers, Headers::ForeignOriginWithCookie)
+            && it.path.to_lowercase().ends_with(".request.headers.cookie")
+            && it.after.is_none()
+    },
+}];
 
 /// Returns the differences that are not listed, and the listed ones that have not occurred.
 pub(super) fn check(program: Program, differences: &[Difference]) -> Vec<String> {

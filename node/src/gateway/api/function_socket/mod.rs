@@ -64,7 +64,7 @@ impl Api {
         let function = canary.filter(|_| is_chosen).unwrap_or(function);
         let options = &function.spec.options;
         let handshake = if options.has_socket_handlers() {
-            self.request_head(&call, Some(&function), Purpose::Handshake)
+            self.request_head(&call, Some(&function), Purpose::SocketHandlers)
         } else if call.principal.is_outsider_of(&namespace) {
             // Functions take input without a request for an event.
             self.request_head(&call, Some(&function), Purpose::Frame)
