@@ -8,18 +8,22 @@ use tokio::sync::watch;
 use super::Cluster;
 use super::core::Core;
 
-const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
+/// An idle node confirms this often within its limit, so it rejects credentials up to a twentieth of it early.
+const CONFIRMATIONS_PER_LIMIT: u32 = 20;
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Periodically confirms the metadata with a quorum, if `max_staleness` is set. Heartbeats are not enough, because a
 /// deposed leader sends them too.
 pub(super) async fn run(core: Arc<Core>, confirmed_at: watch::Sender<Instant>) {
-    while core.options.max_staleness.is_some() {
+    while let Some(limit) = core.options.max_staleness {
         let began = Instant::now();
+        let mut pause = RETRY_INTERVAL;
         if core.meta.confirm(began + CONFIRM_TIMEOUT).await.is_ok() {
             confirmed_at.send_replace(began);
+            pause = limit / CONFIRMATIONS_PER_LIMIT;
         }
-        tokio::time::sleep(CONFIRM_INTERVAL).await;
+        tokio::time::sleep(pause).await;
     }
 }
 

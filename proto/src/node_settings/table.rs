@@ -171,7 +171,7 @@ settings! {
         duration(millis(150)..=millis(750), "must be a duration from 150ms to 750ms");
     /// Return 503 to tenants and named operators after this long without a quorum, since they may have been revoked
     // Less than the minimum would reject requests during an ordinary election.
-    max_credential_staleness: flag("TIME").default("off") => Option<Duration>,
+    max_credential_staleness: flag("TIME").default("1m") => Option<Duration>,
         unless_off(duration(secs(5)..secs(DAY + 1), "must be off, or a duration from 5s to 24h such as 1m"));
     /// Erase deleted namespaces and scrubbed rows from this node's files within this time
     erasure_deadline: flag("TIME").default("1h") => Duration, at_least_a_second;
