@@ -30,6 +30,7 @@ pub mod content;
 pub mod credentials;
 pub mod domain;
 pub mod durable_objects;
+pub mod environment;
 pub mod error;
 pub mod file;
 pub mod forward;

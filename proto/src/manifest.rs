@@ -9,6 +9,7 @@ mod values;
 pub(crate) use self::values::FromYaml;
 use crate::api::DeployMetadata;
 use crate::durable_objects::ClassMigrations;
+use crate::environment::section_meant_by;
 use crate::function::settings::{NOT_OFFERED, Range};
 use crate::function::{FunctionSpec, KnownOptions};
 use crate::trigger::TriggerSource;
@@ -114,7 +115,17 @@ impl Manifest {
         let Some(stages) = stages else {
             return Ok(chosen);
         };
-        for (name, settings) in mapping(STAGES, &stages)? {
+        let stages = mapping(STAGES, &stages)?;
+        if let Some(environment) = environment
+            && let Some(meant) = section_meant_by(environment, stages.keys().map(String::as_str))
+        {
+            let problem = format!(
+                "has {meant}, but nothing for the environment {environment}. Name them alike, or add `{environment}: {{}}` \
+                 to deploy the top-level settings"
+            );
+            return Err(invalid(STAGES, problem));
+        }
+        for (name, settings) in stages {
             let stage = format!("{STAGES}.{name}");
             let settings = mapping(&stage, settings)?;
             if settings.contains_key("name") {

@@ -1,5 +1,6 @@
 //! Environments (a gateway URL and a namespace under a name), stored in `environments.json`.
 
+pub use orama_proto::environment::{LOCAL, is_local};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -8,16 +9,8 @@ use super::error::{CliError, Result};
 use super::files::Home;
 
 const FILE: &str = "environments.json";
-/// The environment that always exists.
-pub const LOCAL: &str = "local";
 /// The URL of `local`, unless `orama dev` has changed it.
 const LOCAL_URL: &str = "http://localhost:6001";
-
-/// Whether this is the environment of an `orama dev`. Further ones on a machine are named `local-PORT`.
-pub fn is_local(name: &str) -> bool {
-    let port = name.strip_prefix(LOCAL).and_then(|it| it.strip_prefix('-'));
-    name == LOCAL || port.is_some_and(|port| port.parse::<u16>().is_ok())
-}
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Environment {

@@ -119,11 +119,14 @@ async fn secrets_import_takes_the_file_that_wrangler_would_load() {
         orama.ok(&import).await,
         "Imported 2 secret(s) from .dev.vars.staging.\n  MODE (overrides the variable in `vars`)\n  TOKEN\n"
     );
-    for (removed, imported) in [
-        (".dev.vars.staging", json!(["PLAIN"])),
-        (".dev.vars", json!(["A", "B"])),
-    ] {
-        std::fs::remove_file(orama.home().join(removed)).unwrap();
-        assert_eq!(orama.json(&import).await["imported"], imported);
-    }
+    std::fs::remove_file(orama.home().join(".dev.vars.staging")).unwrap();
+    orama.run(&import).await.expect_code(1);
+    std::fs::remove_file(orama.home().join(".dev.vars")).unwrap();
+    assert_eq!(orama.json(&import).await["imported"], json!(["B"]));
+    let local = Orama::for_tenant(&tenant);
+    let printed = local.ok_in(orama.home(), &["secrets", "import"]).await;
+    assert!(
+        printed.starts_with("Imported 1 secret(s) from .env."),
+        "{printed}"
+    );
 }

@@ -13,6 +13,7 @@ mod crash;
 mod damage;
 mod destructive_requests;
 mod development;
+mod development_settings;
 mod environments;
 mod limits;
 mod memory;

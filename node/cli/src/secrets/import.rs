@@ -7,6 +7,7 @@ use encoding_rs::Encoding;
 use orama_proto::SecretName;
 use orama_proto::api::SecretList;
 use orama_proto::limits::{MIB, SECRET_VALUE_MAX_BYTES};
+use reqwest::Url;
 use serde_json::json;
 use zeroize::Zeroizing;
 
@@ -29,7 +30,12 @@ pub async fn run(
     overwrite: bool,
     encoding: &'static Encoding,
 ) -> Result<()> {
-    let environment = app.target()?.environment;
+    let target = app.target()?;
+    let is_development = target
+        .environment
+        .as_deref()
+        .map_or_else(|| is_loopback(&target.url), is_local);
+    let environment = target.environment;
     let config = match Config::find_original(Path::new("."), environment.as_deref()) {
         // A named file does not depend on the configuration.
         Err(_) if file.is_some() => None,
@@ -42,21 +48,20 @@ pub async fn run(
     let is_chosen_by_wrangler = file.is_none();
     let files = match file {
         Some(file) => vec![file],
-        None => wranglers_files(Path::new(""), environment.as_deref(), config.is_some()),
+        None => {
+            let files = wranglers_files(Path::new(""), environment.as_deref(), config.is_some());
+            if is_development {
+                files
+            } else {
+                without_development_files(files)?
+            }
+        }
     };
     let from_dot_env = is_chosen_by_wrangler && files.iter().all(|it| is_dot_env(it));
     let required = settings
         .map(|it| &it.secrets.required)
         .filter(|names| is_chosen_by_wrangler && !names.is_empty());
     let secrets = read(&files, encoding, with_encoding_hint, &mut app.out)?;
-    if let Some(name) = environment.as_deref().filter(|name| !is_local(name))
-        && is_chosen_by_wrangler
-        && files == [Path::new(DEV_VARS)]
-    {
-        app.out.warn(format_args!(
-            "there is no {DEV_VARS}.{name}, so {name} gets the development secrets in {DEV_VARS}"
-        ));
-    }
     let client = app.client()?;
     let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;
     let mut imported = Vec::new();
@@ -102,6 +107,26 @@ pub async fn run(
     let json =
         json!({"files": files, "imported": imported, "skipped": skipped, "overridden": overridden});
     app.out.value_or_line(&json, text)
+}
+
+fn is_loopback(url: &Url) -> bool {
+    matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"))
+}
+
+/// Keeps the files that are named for the environment. The others hold a developer's keys.
+fn without_development_files(mut files: Vec<PathBuf>) -> Result<Vec<PathBuf>> {
+    files.retain(|file| {
+        ![DEV_VARS, ".env", ".env.local"]
+            .map(Path::new)
+            .contains(&file.as_path())
+    });
+    if files.is_empty() {
+        return Err(CliError::Failed(format!(
+            "there is no {DEV_VARS}.ENVIRONMENT for this environment, and {DEV_VARS} and .env are only for development; \
+             name the file to import"
+        )));
+    }
+    Ok(files)
 }
 
 /// The files that `wrangler dev` would load. Only a Worker falls back to `.env` files, since in other projects those

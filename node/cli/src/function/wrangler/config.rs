@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use orama_proto::environment::section_meant_by;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -56,10 +57,15 @@ struct Environments {
 }
 
 impl Environments {
-    fn defines(&self, name: &str) -> bool {
+    fn names(&self) -> impl Iterator<Item = &str> {
         let sections = self.env.iter().flat_map(Table::keys);
-        let mut names = sections.chain(self.defined_environments.iter().flatten());
-        names.any(|defined| defined == name)
+        sections
+            .chain(self.defined_environments.iter().flatten())
+            .map(String::as_str)
+    }
+
+    fn defines(&self, name: &str) -> bool {
+        self.names().any(|defined| defined == name)
     }
 }
 
@@ -322,7 +328,20 @@ fn select(
                  or deploy with CLOUDFLARE_ENV={built_for} if that section is meant for {name}"
             ),
         )),
-        (None, built_for) if named.is_none() => Ok(built_for),
+        (None, built_for) if named.is_none() => {
+            // As with Wrangler's `--env=""`, an empty name selects the top level.
+            let wants_top_level = std::env::var_os("CLOUDFLARE_ENV").is_some();
+            match section_meant_by(name, environments.names()).filter(|_| !wants_top_level) {
+                Some(meant) => {
+                    let problem = format!(
+                        "there is no such section, but there is env.{meant}. Set CLOUDFLARE_ENV={meant} to use that, or \
+                         CLOUDFLARE_ENV= for the top level"
+                    );
+                    Err(invalid(file, &key, problem))
+                }
+                None => Ok(built_for),
+            }
+        }
         _ => Err(invalid(file, &key, "there is no such section")),
     }
 }
