@@ -1,10 +1,7 @@
 package fn
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"reflect"
 	"testing"
 	"time"
@@ -127,18 +124,13 @@ func TestAnEmptyResultIsNoFailure(t *testing.T) {
 }
 
 func TestParallelTestsGetTheirOwnErrors(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var call native.Call
-		_ = json.NewDecoder(r.Body).Decode(&call)
-		switch key := string(call.Bytes[0]); key {
-		case "missing":
-			fmt.Fprint(w, `{"bytes":"","number":0}`)
-		default:
-			fmt.Fprintf(w, `{"bytes":"","number":0,"last_error":{"code":%q,"message":"m","outcome_unknown":false}}`, key)
+	native.Host = func(call native.Call) native.Result {
+		if key := string(call.Bytes[0]); key != "missing" {
+			return native.Result{LastError: &native.Error{Code: key, Message: "m"}}
 		}
-	}))
-	defer node.Close()
-	t.Setenv("ORAMA_API_URL", node.URL)
+		return native.Result{}
+	}
+	defer func() { native.Host = nil }()
 	codes := map[string]string{"missing": "", "CONFLICT": "CONFLICT", "UNAVAILABLE": "UNAVAILABLE"}
 	done := make(chan struct{})
 	for key, code := range codes {

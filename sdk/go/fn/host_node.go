@@ -7,19 +7,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"runtime"
 	"strings"
 	"sync"
-	"time"
 	"unsafe"
 
 	"orama/fn/internal/native"
 )
 
-// In native tests, the stubs in host_other.go pass host calls to fntest. Without that package, calls for data go to the
-// node at ORAMA_API_URL, with the API key in ORAMA_TOKEN, and others return empty results. Log lines go to stderr.
+// In native tests, the stubs in host_other.go pass host calls to fntest. Without that package, calls for data fail, and
+// others return empty results. Log lines go to stderr.
 
 func logInfo(message unsafe.Pointer, length uint32) {
 	fmt.Fprintln(os.Stderr, unsafe.String((*byte)(message), length))
@@ -87,29 +85,17 @@ func inTest(function string, arguments ...any) nodeResult {
 	return nodeResult(native.Host(call)).recorded()
 }
 
-func nodeURL() string { return strings.TrimRight(os.Getenv("ORAMA_API_URL"), "/") }
-
-// onNode calls a host function with arguments of the types []byte and int64. It panics when the node
-// does not respond, since a test would mistake that for an empty cache.
+// onNode calls a host function that needs the node of fntest, with arguments of the types []byte and int64.
 func onNode(function string, arguments ...any) (result nodeResult) {
 	if native.Host != nil {
 		return inTest(function, arguments...)
 	}
-	if nodeURL() == "" {
-		if function == "storage_size" {
-			// 0 would be the size of an empty file.
-			result.Number = -1
-		}
-		if function != "cache_get" {
-			result.LastError = &native.Error{Code: "UNAVAILABLE", Message: "there is no node: use fntest, or set ORAMA_API_URL"}
-		}
-		return result.recorded()
+	if function == "storage_size" {
+		// 0 would be the size of an empty file.
+		result.Number = -1
 	}
-	if err := postToNode(newCall(function, arguments), &result); err != nil {
-		panic(fmt.Sprintf("%s at ORAMA_API_URL, with the API key in ORAMA_TOKEN: %v", function, err))
-	}
-	if result.Warning != "" {
-		fmt.Fprintln(os.Stderr, result.Warning)
+	if function != "cache_get" {
+		result.LastError = &native.Error{Code: "UNAVAILABLE", Message: "there is no node: call fntest.Start"}
 	}
 	return result.recorded()
 }
@@ -133,30 +119,6 @@ func (result nodeResult) recorded() nodeResult {
 		lastErrors.Store(goroutineID(), data)
 	}
 	return result
-}
-
-func postToNode(call any, result *nodeResult) error {
-	body, err := json.Marshal(call)
-	if err != nil {
-		return err
-	}
-	request, err := http.NewRequest("POST", nodeURL()+"/v1/host-calls", bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Authorization", "Bearer "+os.Getenv("ORAMA_TOKEN"))
-	response, err := (&http.Client{Timeout: time.Minute}).Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if body, err = io.ReadAll(response.Body); err != nil {
-		return err
-	}
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", response.Status, body)
-	}
-	return json.Unmarshal(body, result)
 }
 
 // storeFile reads all of the content first, because a forwarded call is one request.

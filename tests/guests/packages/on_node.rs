@@ -2,6 +2,7 @@ use orama_fn::{args, db};
 
 #[test]
 fn the_node_answers() -> orama_fn::Result<()> {
+    let _test = orama_fn::testing::Test::start();
     db::exec("INSERT INTO notes(text) VALUES (?)", args!["rust"])?;
     let again = db::exec("INSERT INTO notes(text) VALUES (?)", args!["rust"]);
     assert_eq!(again.unwrap_err().code, "CONSTRAINT_VIOLATION");

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"orama/fn"
+	"orama/fn/fntest"
 )
 
 func TestTheNodeAnswers(t *testing.T) {
+	fntest.Start(t)
 	check := func(what string, right bool, err error) {
 		t.Helper()
 		if !right || err != nil {

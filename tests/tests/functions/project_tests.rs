@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use orama_tests::{Node, Orama, Subscriber, SubscriberEvent, Tenant, guests, orama_binary};
+use orama_tests::{Node, Orama, Tenant, guests, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 use tokio::process::Command;
@@ -104,9 +104,9 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     let orama = Orama::for_tenant(&shop);
-    orama
-        .ok(&["db", "exec", "CREATE TABLE notes(text TEXT UNIQUE)"])
-        .await;
+    fs::create_dir(orama.home().join("migrations")).unwrap();
+    let schema = "CREATE TABLE notes(text TEXT UNIQUE);";
+    fs::write(orama.home().join("migrations/001.sql"), schema).unwrap();
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/packages");
 
     orama.ok(&["function", "init", "in-go"]).await;
@@ -131,41 +131,29 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
         .args(["test", "--offline", "--test", "on_node"])
         .env("CARGO_TARGET_DIR", in_rust.join("target"));
 
-    // The scaffold keeps every test away from that node.
     for (command, project) in [(&mut go, &in_go), (&mut cargo, &in_rust)] {
         let (passed, output) =
             run_tests(command.env("ORAMA_BIN", orama_binary()), project, &shop).await;
-        assert!(!passed && output.contains("outside a test"), "{output}");
-    }
-    fs::remove_file(in_go.join("function_test.go")).unwrap();
-    let manifest = fs::read_to_string(in_rust.join("Cargo.toml")).unwrap();
-    fs::write(
-        in_rust.join("Cargo.toml"),
-        manifest.replace("\"isolated-tests\"", ""),
-    )
-    .unwrap();
-
-    for (command, project, messages) in [
-        (&mut go, &in_go, &["1", "2", "3"][..]),
-        (&mut cargo, &in_rust, &["4"]),
-    ] {
-        // Compile before subscribing. It can take minutes, and a subscriber that ignores pings for that long is closed.
-        let (passed, output) = run_tests(command, project, &shop.with_credential("wrong")).await;
-        assert!(!passed && output.contains("ORAMA_TOKEN: 401"), "{output}");
-        let mut news = Subscriber::open(&shop, "news").await;
-        let (passed, output) = run_tests(command, project, &shop).await;
         assert!(passed, "{output}");
-        for message in messages {
-            assert_eq!(
-                news.next().await,
-                SubscriberEvent::Message(message.as_bytes().into())
-            );
-        }
     }
+    let tables = orama
+        .ok(&["db", "query", "SELECT name FROM sqlite_schema"])
+        .await;
+    assert!(!tables.contains("notes"), "{tables}");
+}
 
-    shop.set_secret("KEY", "value").await;
+#[tokio::test(flavor = "multi_thread")]
+async fn the_tests_of_an_older_sdk_reach_neither_deployed_data_nor_a_secret() {
+    let node = Node::start().await;
+    let publish = json!({"function": "pubsub_publish", "bytes": ["S0VZ", "S0VZ"]});
+    let shop = node.tenant("shop").await;
+    let reply = shop.json(Method::POST, "/v1/host-calls", &publish).await;
+    reply.expect_error(orama_proto::ErrorCode::Forbidden, &["init-tests"]);
+
+    let test = node.tenant("unit-test-1").await;
+    test.set_secret("KEY", "value").await;
     let secret = json!({"function": "get_secret", "bytes": ["S0VZ"]});
-    let response = shop
+    let response = test
         .json(Method::POST, "/v1/host-calls", &secret)
         .await
         .json();

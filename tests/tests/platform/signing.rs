@@ -15,6 +15,9 @@ const REVOKED: Result<String, Option<u16>> = Err(Some(4403));
 const ACCEPTED: [u16; 2] = [200, 200];
 const REJECTED: [u16; 2] = [401, 403];
 
+/// Only the namespaces of tests accept host calls.
+const NAMESPACE: &str = "unit-test-shop";
+
 struct Shop {
     node: Node,
     owner: Tenant,
@@ -34,7 +37,7 @@ fn text(value: &Value) -> String {
 impl Shop {
     async fn start() -> Self {
         let node = Node::start().await;
-        let owner = node.tenant("shop").await;
+        let owner = node.tenant(NAMESPACE).await;
         owner.deploy(Deploy::new("echo", &guests::echo())).await;
         let file = json!({"name": "invoice.txt", "data": STANDARD.encode("invoice")});
         let uploaded = owner.json(Method::POST, "/v1/storage/upload", &file).await;
@@ -49,7 +52,7 @@ impl Shop {
     }
 
     async fn new_key(&self, scopes: &[&str]) -> CreateKeyResponse {
-        let path = "/v1/admin/namespaces/shop/keys";
+        let path = &format!("/v1/admin/namespaces/{NAMESPACE}/keys");
         let created = self
             .node
             .admin(Method::POST, path, Some(json!({"scopes": scopes})));
@@ -224,7 +227,7 @@ async fn leaked_key_takes_what_it_issued_by_any_route_and_a_plain_revocation_doe
         "revoke",
         key.id.as_str(),
         "--namespace",
-        "shop",
+        NAMESPACE,
         "--force",
     ];
     orama.ok(&revoke).await;

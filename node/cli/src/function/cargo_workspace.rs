@@ -44,7 +44,7 @@ pub(super) fn add_sdk(root: &Path, out: &mut Output) -> Result<()> {
     add_path(root, &mut manifest, "exclude", "fn")?;
     let mut dependency = InlineTable::new();
     dependency.insert("path", "fn".into());
-    // Every crate inherits this, so that no unit test reaches the node at ORAMA_API_URL.
+    // Every crate inherits this, so that a unit test that lacks its `Test` fails.
     dependency.insert("features", Array::from_iter(["isolated-tests"]).into());
     manifest["workspace"]["dependencies"]
         .or_insert(table())

@@ -7,7 +7,7 @@
 //		if len(test.Published()) != 1 { … }
 //	}
 //
-// Tests of a package that imports it never use ORAMA_API_URL or the CLI's credentials.
+// Tests never use ORAMA_API_URL or the CLI's credentials.
 package fntest
 
 import (

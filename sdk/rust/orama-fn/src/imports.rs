@@ -7,6 +7,7 @@ host_functions! {
     fn cache_incr_ttl(key: *const u8, key_len: usize, by: i64, ttl: i64) -> i64;
     fn cache_put(key: *const u8, key_len: usize, value: *const u8, value_len: usize, ttl: i64) -> u32;
     fn cache_put_if_absent(key: *const u8, key_len: usize, value: *const u8, value_len: usize, ttl: i64) -> u32;
+    fn check_event();
     fn check_password(password: *const u8, password_len: usize, hash: *const u8, hash_len: usize) -> u32;
     fn db_execute_v2(sql: *const u8, sql_len: usize, args: *const u8, args_len: usize) -> u64;
     fn db_query_batch(ops: *const u8, ops_len: usize) -> u64;
@@ -88,29 +89,3 @@ host_functions! {
     fn ws_send(client: *const u8, client_len: usize, data: *const u8, data_len: usize) -> u32;
     fn ws_send_as(client: *const u8, client_len: usize, data: *const u8, data_len: usize, binary: u32) -> u32;
 }
-
-/// The host functions that native tests forward to a node.
-#[cfg(not(target_family = "wasm"))]
-pub const FORWARDED: &[&str] = &[
-    "cache_delete",
-    "cache_get",
-    "cache_incr_by",
-    "cache_incr_ttl",
-    "cache_put",
-    "cache_put_if_absent",
-    "check_password",
-    "db_execute_v2",
-    "db_query_batch",
-    "db_query_v2",
-    "db_transaction",
-    "exec_and_publish",
-    "hash_password",
-    "issue_token",
-    "pubsub_publish",
-    "pubsub_publish_batch",
-    "storage_delete",
-    "storage_get",
-    "storage_put",
-    "storage_size",
-    "storage_url",
-];

@@ -1,14 +1,9 @@
-//! Host functions in native tests. They go to the thread's [`testing::Test`]. Without one, calls for data go to the
-//! node at `ORAMA_API_URL`, with the API key in `ORAMA_TOKEN`, and others return empty results. Log lines go to stderr.
+//! Host functions in native tests. They go to the thread's [`testing::Test`]. Without one, they return empty
+//! results. Log lines go to stderr.
 
 use std::cell::RefCell;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
 
 use crate::{base64, object, testing, Json};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 thread_local! {
     /// A native pointer does not fit into a packed result, so the last byte result is stored here.
@@ -110,53 +105,16 @@ pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
     }
     // The debug format of lists of numbers and of base64 strings is valid JSON.
     let body = format!(r#"{{"function":"{function}","bytes":{texts:?},"numbers":{numbers:?}}}"#);
-    let response = testing::intercept(function, &body).unwrap_or_else(|| forward(function, &body));
+    let response = testing::intercept(function, &body).unwrap_or_else(|| without_node(function));
     let error = &response["last_error"];
     LAST_ERROR.set((*error != Json::Null).then(|| error.to_string()));
     A::from_response(&response)
 }
 
-fn forward(function: &str, body: &str) -> Json {
-    let url = std::env::var("ORAMA_API_URL").unwrap_or_default();
-    if url.is_empty() || !crate::host::FORWARDED.contains(&function) {
-        return match function {
-            // 0 would be the size of an empty file.
-            "storage_size" => object! { "number": -1_i64 },
-            _ => Json::Null,
-        };
-    }
-    let response = post(&url, body).unwrap_or_else(|problem| {
-        panic!("{function} at ORAMA_API_URL, with the API key in ORAMA_TOKEN: {problem}")
-    });
-    if let Some(warning) = response["warning"].as_str() {
-        eprintln!("{warning}");
-    }
-    response
-}
-
-fn post(url: &str, body: &str) -> Result<Json, Box<dyn std::error::Error>> {
-    let host = url
-        .trim_end_matches('/')
-        .strip_prefix("http://")
-        .ok_or("tests in Rust need an address such as http://127.0.0.1:6001")?;
-    let key = std::env::var("ORAMA_TOKEN").unwrap_or_default();
-    let key = key.trim();
-    let length = body.len();
-    let mut stream = if host.contains(':') {
-        TcpStream::connect(host)?
-    } else {
-        TcpStream::connect((host, 80))?
-    };
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    let request = format!(
-        "POST /v1/host-calls HTTP/1.0\r\nHost: {host}\r\nAuthorization: Bearer {key}\r\nContent-Length: {length}\r\n\r\n{body}"
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
-    match head.split(' ').nth(1).unwrap_or("no answer") {
-        "200" => Ok(Json::parse(body.as_bytes())?),
-        status => Err(format!("{status}: {body}").into()),
+fn without_node(function: &str) -> Json {
+    match function {
+        // 0 would be the size of an empty file.
+        "storage_size" => object! { "number": -1_i64 },
+        _ => Json::Null,
     }
 }

@@ -39,7 +39,7 @@ impl TestNode {
     }
 
     pub(super) async fn create_namespace(&self, test: i64) -> Result<Client> {
-        let request = json!({ "name": format!("test-{test}") });
+        let request = json!({ "name": format!("unit-test-{test}") });
         let created: Value = self
             .admin
             .post(&["admin", "namespaces"], &request)
@@ -56,7 +56,7 @@ impl TestNode {
 
     pub(super) async fn delete_namespace(&self, test: i64) -> Result<()> {
         self.admin
-            .delete(&["admin", "namespaces", &format!("test-{test}")])
+            .delete(&["admin", "namespaces", &format!("unit-test-{test}")])
             .await?;
         Ok(())
     }
