@@ -15,6 +15,7 @@ use zeroize::Zeroizing;
 
 use super::Secrets;
 use super::environment::find_variable;
+use super::hyperdrive;
 use super::vault::VaultError;
 use crate::hostfn::bytes::{name, return_bytes};
 use crate::hostfn::last_error::{fail, or_fail};
@@ -111,6 +112,9 @@ async fn secret(
     let found = secrets.secret(&function.namespace, &key);
     // Scripts look up a secret for every binding in `env`, which must not cost their SQL reads a round trip.
     match slices::wait_in_session(&mut caller, found).await {
+        Ok(Some(url)) if hyperdrive::is_binding(&function, &key) => {
+            return_bytes(&mut caller, &hyperdrive::with_tls(url)).await
+        }
         Ok(Some(value)) => return_bytes(&mut caller, &value).await,
         Ok(None) => Ok(0),
         Err(error) => {

@@ -3,6 +3,7 @@
 pub(crate) mod environment;
 mod errors;
 pub(crate) mod host;
+mod hyperdrive;
 mod sealed_values;
 pub(crate) mod vault;
 

@@ -8,10 +8,15 @@ export default function hyperdrive({ secret }) {
     if (URL.canParse(processEnvironment[secret])) return new URL(processEnvironment[secret]);
     throw new Error(`Hyperdrive needs a URL: orama secrets set ${secret} postgres://USER:PASSWORD@HOST/DATABASE`);
   }
+  function connectionString() {
+    const { href, protocol, search, searchParams } = url();
+    const isChosen = !protocol.startsWith("postgres") || searchParams.has("sslmode") || searchParams.has("ssl");
+    return isChosen ? href : `${href}${search ? "&" : "?"}sslmode=require`;
+  }
   const port = () => Number(url().port) || (url().protocol === "mysql:" ? 3306 : 5432);
   // These are not enumerable, so that logging the binding does not reveal the password.
   return Object.create(Object.prototype, {
-    connectionString: { get: () => url().href },
+    connectionString: { get: connectionString },
     host: { get: () => url().hostname },
     port: { get: port },
     user: { get: () => decodeURIComponent(url().username) },

@@ -16,19 +16,22 @@ async function exercise(query, ssl) {
   equal((await query("select generate_series(1, 1000)")).length, 1000);
 }
 
+// The secret has no `sslmode`.
+const withMode = (env, mode) => env.HYPERDRIVE.connectionString.replace("sslmode=require", `sslmode=${mode}`);
+
 const drivers = {
   async pg(_, { env }) {
-    for (const mode of ["", "?sslmode=require"]) {
-      const client = new Client({ connectionString: env.HYPERDRIVE.connectionString + mode });
+    for (const mode of ["require", "disable"]) {
+      const client = new Client({ connectionString: withMode(env, mode) });
       await client.connect();
-      await exercise(async (...args) => (await client.query(...args)).rows, mode !== "");
+      await exercise(async (...args) => (await client.query(...args)).rows, mode === "require");
       await client.end();
     }
   },
   async postgres(_, { env }) {
-    for (const mode of ["", "?sslmode=require"]) {
-      const sql = postgres(env.HYPERDRIVE.connectionString + mode, { max: 1 });
-      await exercise(sql.unsafe, mode !== "");
+    for (const mode of ["require", "disable"]) {
+      const sql = postgres(withMode(env, mode), { max: 1 });
+      await exercise(sql.unsafe, mode === "require");
       await sql.end();
     }
   },
