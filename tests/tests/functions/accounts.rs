@@ -68,6 +68,7 @@ async fn scenarios(language: &str) {
 
     // The deadline of this email and its retry delay elapse during the next scenarios.
     let hung_request = mail::service_hangs(&app).await;
+    a_confirmation_locks_out_the_stranger_who_signed_up(&app).await;
     mail::undelivered_emails_do_not_use_up_the_limit(&app).await;
     mail::hung_attempts_do_not_use_up_the_limit(&app).await;
     oauth::a_link_during_a_reset_does_not_survive_it(&app).await;
@@ -88,6 +89,18 @@ async fn scenarios(language: &str) {
     imports::rebuilding_people_keeps_revocation(&app).await;
     sequences::accounts_stay_with_their_owners(&app).await;
     mail::the_hung_email_is_retried(&app, hung_request).await;
+}
+
+async fn a_confirmation_locks_out_the_stranger_who_signed_up(app: &App) {
+    let email = "victim@example.com";
+    let stranger = app.sign_up(email).await;
+    let code = json!({"code": app.code(email, "confirm").await});
+    let confirmed = app.post("/confirm", code).await;
+    assert_eq!(confirmed.json(), json!({"needs_password": true}));
+    app.post("/login", credentials(email)).await.expect(401);
+    app.renew(&stranger).await.expect(401);
+    let reset = app.reset_request(email, "battery staple").await;
+    app.post("/reset", reset).await.expect(200);
 }
 
 async fn a_service_binding_reaches_the_routes(app: &App) {
@@ -114,6 +127,8 @@ async fn codes_are_logged_only_on_request(app: &App) {
     app.sign_up("first@example.com").await;
     let logs = app.logs_with("an email was not sent").await;
     assert!(!logs.contains("Your code is"), "{logs}");
+    // Its retries would use the next settings.
+    app.exec("DELETE FROM letters").await;
 
     app.configure(&[("MAIL_LOG", "true")]).await;
     let forgot = json!({"email": "first@example.com"});
@@ -152,7 +167,8 @@ async fn users_sign_up_and_confirm(app: &App) {
     app.post("/resend", json!({})).await.expect(401);
     app.post_as(&ada, "/resend", json!({})).await.expect(200);
     let confirm = json!({"code": app.code("ada@example.com", "confirm").await});
-    app.post("/confirm", confirm.clone()).await.expect(200);
+    let confirmed = app.post_as(&ada, "/confirm", confirm.clone()).await;
+    assert_eq!(confirmed.json(), json!({"needs_password": false}));
     app.post("/confirm", confirm).await.expect(400);
     assert_eq!(app.me(&ada).await.json()["confirmed"], true);
     app.post("/confirm", json!({"code": first}))

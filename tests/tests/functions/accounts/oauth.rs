@@ -219,7 +219,8 @@ pub async fn linking_needs_a_verified_address(app: &App) {
         app.me(&app.log_in(email).await).await.json()["confirmed"],
         false
     );
-    app.post(
+    app.post_as(
+        &lee,
         "/confirm",
         json!({"code": app.code(email, "confirm").await}),
     )

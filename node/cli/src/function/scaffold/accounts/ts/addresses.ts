@@ -6,16 +6,26 @@ import { hashed, type Input, isEmail, reject } from "./security.ts";
 import { revokeCredentials, startSession } from "./sessions.ts";
 import { currentUser, isCreatedBy, ownerOfCode, rejectCode, signedInUser, subjectOf, type User } from "./users.ts";
 
+/**
+ * Anyone can sign up with any address. So unless the caller is signed in to the account, a stranger may have chosen its
+ * password, which is removed with all that it gave access to.
+ */
 export async function confirm({ code }: Input) {
   const owner = await ownerOfCode(code, "confirm");
   const user = (await db.first<User>`SELECT * FROM people WHERE id = (${owner})`) ?? rejectCode();
-  const keepsLinks = isCreatedBy(user, await signedInUser());
-  const [confirmed] = await db.transaction(
+  const isCreator = isCreatedBy(user, await signedInUser());
+  const doubtful = sql`SELECT id FROM people
+    WHERE id = (${owner}) AND NOT confirmed AND password != '' AND NOT ${isCreator}`;
+  const [, , , cleared, confirmed] = await db.transaction(
+    ...revokeCredentials(doubtful),
+    sql`DELETE FROM identities WHERE person = (${doubtful})`,
+    sql`UPDATE people SET password = '' WHERE id = (${doubtful})`,
     sql`UPDATE people SET confirmed = 1 WHERE id = (${owner})`,
-    sql`UPDATE identities SET after_confirmation = 1 WHERE person = (${owner}) AND ${keepsLinks}`,
+    sql`UPDATE identities SET after_confirmation = 1 WHERE person = (${owner}) AND ${isCreator}`,
     sql`DELETE FROM letters WHERE person = (${owner}) AND purpose = 'confirm'`,
   );
   if (confirmed.rowsAffected === 0) rejectCode();
+  return { needs_password: cleared.rowsAffected > 0 };
 }
 
 export async function resend() {

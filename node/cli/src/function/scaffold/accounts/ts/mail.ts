@@ -57,6 +57,8 @@ export async function deliverEmail(job: string) {
   const letter = await db.first<Letter>`SELECT letters.* FROM letters JOIN people ON id = person
     WHERE job = ${job} AND ends > unixepoch()`;
   if (!letter) return;
+  if (!env("MAIL_URL") && env("MAIL_LOG") !== "true")
+    throw new Error("an email was not sent: set MAIL_URL in function.yaml, or MAIL_LOG for development");
   const { email, purpose } = letter;
   if (await overLimit(purpose, email, EMAILS_MAX)) {
     await addToLimit(purpose, email, -1);
@@ -93,11 +95,7 @@ async function scheduleRetry(job: string, { failures }: Letter) {
 /** Adapt this request to the API of your mail service. */
 async function send(to: string, subject: string, text: string) {
   const url = env("MAIL_URL");
-  if (!url) {
-    if (env("MAIL_LOG") === "true") console.log(`email to ${to}: ${subject}: ${text}`);
-    else console.error("an email was not sent: set MAIL_URL in function.yaml, or MAIL_LOG for development");
-    return;
-  }
+  if (!url) return console.log(`email to ${to}: ${subject}: ${text}`);
   const key = secret("MAIL_KEY");
   if (!key) throw new Error("the secret MAIL_KEY is not set");
   const response = await fetch(url, {
