@@ -3,12 +3,13 @@
 #   export ORAMA_MASTER_KEY="$(openssl rand -base64 32)"
 #   export ORAMA_ADMIN_TOKEN="$(openssl rand -hex 32)"
 #   export ORAMA_CLUSTER_SECRET="$(openssl rand -hex 32)"
+#   export ORAMA_METRICS_TOKEN="$(openssl rand -hex 32)"
 #   docker compose -f deploy/compose.yaml up --build --detach
 #   docker compose -f deploy/compose.yaml --profile metrics up --detach
 #   ORAMA_API_URL=http://127.0.0.1:6001 orama cluster status
 #
 # The nodes listen on ports 6001, 6002 and 6003. Keep the master key: without it, the secrets on the volumes cannot be
-# decrypted. To reuse the three variables at every `up`, put them in a .env file next to this file. All nodes run on
+# decrypted. To reuse the four variables at every `up`, put them in a .env file next to this file. All nodes run on
 # one machine, so this demo survives the loss of a node but not of the machine.
 
 name: orama
@@ -19,6 +20,7 @@ x-node: &node
     ORAMA_MASTER_KEY: "${ORAMA_MASTER_KEY:?is not set, see the top of deploy/compose.yaml}"
     ORAMA_ADMIN_TOKEN: "${ORAMA_ADMIN_TOKEN:?is not set, see the top of deploy/compose.yaml}"
     ORAMA_CLUSTER_SECRET: "${ORAMA_CLUSTER_SECRET:?is not set, see the top of deploy/compose.yaml}"
+    ORAMA_METRICS_TOKEN: "${ORAMA_METRICS_TOKEN:-}"
     # This name resolves to the current addresses of all nodes.
     ORAMA_JOIN: dns:orama:4001
     ORAMA_BOOTSTRAP_EXPECT: "3"
@@ -82,6 +84,8 @@ services:
     configs:
       - source: prometheus
         target: /etc/prometheus/prometheus.yaml
+      - source: metrics-token
+        target: /etc/prometheus/orama-token
     volumes:
       - ./prometheus/scrape.yaml:/etc/prometheus/scrape.yaml:ro
       - ./prometheus/rules.yaml:/etc/prometheus/rules.yaml:ro
@@ -110,6 +114,8 @@ services:
     restart: unless-stopped
 
 configs:
+  metrics-token:
+    content: "${ORAMA_METRICS_TOKEN:-none}"
   prometheus:
     content: |
       scrape_config_files: [/etc/prometheus/scrape.yaml]

@@ -6,6 +6,9 @@ scrape_configs:
   - job_name: orama
     metrics_path: /metrics
     scrape_interval: 15s
+    # The nodes' ORAMA_METRICS_TOKEN. Without it, namespaces and functions have pseudonyms.
+    authorization:
+      credentials_file: /etc/prometheus/orama-token
     static_configs:
       # host:port of every node's --metrics-addr
       - targets: ["n1:9090", "n2:9090", "n3:9090"]

@@ -64,8 +64,16 @@ pub(super) async fn start(
         .context("cannot start the thread that watches the clock")?;
     let addr = config.metrics_addr;
     let base_domain = settings.base_domain.clone();
-    let metrics = metrics::start(addr, base_domain, health.clone(), &registry, dir.path())
-        .map_err(without_source)?;
+    let names = metrics::TenantNames::new(config.metrics_token.take(), config.master_key.as_ref());
+    let metrics = metrics::start(
+        addr,
+        base_domain,
+        names,
+        health.clone(),
+        &registry,
+        dir.path(),
+    )
+    .map_err(without_source)?;
     if config.mode == Mode::Dev {
         dev::fill_secrets(&mut config, dir.path())?;
     }

@@ -56,6 +56,8 @@ pub struct Config {
     pub master_key: Option<Secret>,
     /// The token of the administrative API. `None` only in `dev`.
     pub admin_token: Option<Secret>,
+    /// Shows tenants' names in the metrics to other machines.
+    pub metrics_token: Option<Secret>,
 }
 
 /// The data directory of `orama node run` with the same settings.
@@ -122,6 +124,12 @@ impl Config {
             push: outbound::push(&layers, environment)?,
             master_key: secrets::find(&layers, environment, MASTER_KEY, "master_key_file")?,
             admin_token: secrets::find(&layers, environment, ADMIN_TOKEN, "admin_token_file")?,
+            metrics_token: secrets::find(
+                &layers,
+                environment,
+                "ORAMA_METRICS_TOKEN",
+                "metrics_token_file",
+            )?,
             settings,
         };
         if let Some(Err(problem)) = config.admin_token.as_ref().map(secrets::check_admin_tokens) {

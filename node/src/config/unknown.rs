@@ -11,6 +11,7 @@ const OTHER_VARIABLES: &[&str] = &[
     "master_key",
     "admin_token",
     "cluster_secret",
+    "metrics_token",
     "egress_proxy_auth",
     "push_ntfy_token",
     "push_expo_token",

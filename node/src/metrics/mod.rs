@@ -2,6 +2,7 @@
 //! wait behind requests of tenants, and tenants cannot read them.
 
 mod process;
+mod tenant_names;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -21,6 +22,7 @@ use tokio::sync::Notify;
 use crate::gateway::health::Health;
 use crate::gateway::host_namespace;
 use process::ProcessMetrics;
+pub use tenant_names::TenantNames;
 
 /// Enough for probes and a few scrapers.
 const CONNECTIONS_MAX: usize = 64;
@@ -51,6 +53,7 @@ pub enum MetricsError {
 }
 
 struct State {
+    tenant_names: TenantNames,
     base_domain: Option<String>,
     health: Health,
     registry: Registry,
@@ -63,12 +66,14 @@ struct State {
 pub fn start(
     addr: SocketAddr,
     base_domain: Option<String>,
+    tenant_names: TenantNames,
     health: Health,
     registry: &Registry,
     data_dir: &Path,
 ) -> Result<MetricsServer, MetricsError> {
     let probed = Arc::<Notify>::default();
     let state = Arc::new(State {
+        tenant_names,
         base_domain,
         probed: Arc::clone(&probed),
         health,
@@ -115,7 +120,7 @@ impl State {
             return error_response(ErrorCode::MethodNotAllowed, "Method not allowed: use GET");
         }
         match request.path() {
-            "/metrics" => self.scrape(),
+            "/metrics" => self.scrape(request),
             "/tls/ask" => self.approve_host(request.query_string()),
             "/livez" | "/readyz" | "/quorumz" if self.health.has_failed() => {
                 error_response(ErrorCode::ServiceUnavailable, self.health.description())
@@ -154,9 +159,13 @@ impl State {
         }
     }
 
-    fn scrape(&self) -> HttpResponse {
+    fn scrape(&self, request: &HttpRequest) -> HttpResponse {
         self.process.refresh(&self.data_dir);
-        match TextEncoder::new().encode_to_string(&self.registry.gather()) {
+        let mut families = self.registry.gather();
+        if !self.tenant_names.are_shown_to(request) {
+            self.tenant_names.hide(&mut families);
+        }
+        match TextEncoder::new().encode_to_string(&families) {
             Ok(text) => HttpResponse::Ok()
                 .content_type("text/plain; version=0.0.4; charset=utf-8")
                 .body(text),
@@ -185,6 +194,7 @@ mod tests {
     fn state() -> State {
         let registry = Registry::new();
         State {
+            tenant_names: TenantNames::new(None, None),
             base_domain: None,
             health: Health::starting(),
             probed: Arc::default(),
@@ -237,6 +247,7 @@ mod tests {
         let server = start(
             local,
             None,
+            TenantNames::new(None, None),
             Health::starting(),
             &Registry::new(),
             Path::new("/"),
@@ -255,7 +266,8 @@ mod tests {
     #[actix_web::test]
     async fn scrape_includes_process_metrics() {
         let state = state();
-        let body = state.scrape().into_body();
+        let request = actix_web::test::TestRequest::default().to_http_request();
+        let body = state.scrape(&request).into_body();
         let text = actix_web::body::to_bytes(body).await.unwrap();
         let text = String::from_utf8(text.to_vec()).unwrap();
         for name in [

@@ -78,6 +78,8 @@ settings! {
     public_addr: flag("ADDR").shown_as("none");
     /// Listen address of /metrics, /livez and /readyz; port 0 picks a free port
     metrics_addr: flag("ADDR").default("0.0.0.0:9090").dev("127.0.0.1:6002");
+    /// File with the token that shows tenants' names in /metrics to other machines, instead of ORAMA_METRICS_TOKEN
+    metrics_token_file: flag("FILE");
     /// Listen address of the web console, or `off`; port 0 picks a free port
     console_addr: flag("ADDR").default("off").dev("127.0.0.1:6100")
         .shown_as("{default}, dev: {dev}, or a free port if that is taken");

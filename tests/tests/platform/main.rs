@@ -18,6 +18,7 @@ mod environments;
 mod limits;
 mod memory;
 mod metering;
+mod metrics_access;
 mod oidc;
 mod opentelemetry;
 mod operations;

@@ -31,6 +31,7 @@ const SET_BY_CHART: &[&str] = &[
     "mesh_advertise",
     "mesh_listen",
     "metrics_addr",
+    "metrics_token",
     "node_name",
     "public_addr",
     "replace_after",
