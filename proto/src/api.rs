@@ -2,6 +2,7 @@
 //! OpenAPI descriptions and the HTTP reference.
 
 mod access;
+pub mod affected;
 pub mod auth;
 pub mod cache;
 pub mod canary;

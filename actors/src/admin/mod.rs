@@ -1,5 +1,6 @@
 //! Administration by the operator: namespaces, custom domains, members, master keys, usage, backup and restore.
 
+mod affected;
 mod backup;
 mod backup_credentials;
 mod data_keys;

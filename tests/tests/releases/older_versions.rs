@@ -82,10 +82,15 @@ async fn a_rollback_or_deletion_widens_access_only_on_request() {
     for (stricter, cause) in [
         (private(), "is public"),
         (public("3").field("is_internal", true), "is not internal"),
-        (public("4").metadata("invocable_by", json!(["g"])), "invocable_by"),
+        (
+            public("4").metadata("invocable_by", json!(["g"])),
+            "invocable_by",
+        ),
     ] {
         let current = shop.deploy(stricter).await.version;
-        let rollback = shop.call(Method::POST, "/v1/functions/f@1/rollback", "").await;
+        let rollback = shop
+            .call(Method::POST, "/v1/functions/f@1/rollback", "")
+            .await;
         rollback.expect_error(Conflict, &[cause, "--widen-access"]);
         let path = format!("/v1/functions/f@{current}");
         let deletion = shop.call(Method::DELETE, &path, "").await;
@@ -94,7 +99,9 @@ async fn a_rollback_or_deletion_widens_access_only_on_request() {
     let anonymous = async || node.anonymous(Method::POST, "/v1/invoke/shop/f", "").await;
     anonymous().await.expect(403);
 
-    orama.ok(&["function", "rollback", "f", "1", "--widen-access"]).await;
+    orama
+        .ok(&["function", "rollback", "f", "1", "--widen-access"])
+        .await;
     assert_eq!(anonymous().await.text(), "1");
     orama.ok(&["function", "rollback", "f", "2"]).await;
     anonymous().await.expect(401);
@@ -131,4 +138,32 @@ async fn a_second_site_is_rejected_unless_the_first_gives_up_the_host() {
     orama.ok(&["function", "disable", "first"]).await;
     orama.ok(&["function", "rollback", "second"]).await;
     assert!(is_rejected(&["function", "enable", "first"]).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_operator_lists_the_affected_functions_of_all_namespaces() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let blog = node.tenant("blog").await;
+    shop.deploy(public("1")).await;
+    shop.deploy(public("2")).await;
+    blog.deploy(public("1").metadata("pubsub_topics", json!(["a"])))
+        .await;
+    blog.deploy(Deploy::new("plain", &guests::constant("1")))
+        .await;
+    let wallets = json!({"enabled": true, "any_site": true});
+    blog.json(Method::PUT, "/v1/auth/wallets", &wallets)
+        .await
+        .expect(200);
+    let operator = Orama::for_tenant(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let expected = json!([
+        {"namespace": "blog", "function": null, "change": "wallets on any site"},
+        {"namespace": "blog", "function": "f", "change": "forged events"},
+        {"namespace": "shop", "function": "f", "change": "older versions"},
+    ]);
+    assert_eq!(
+        operator.json(&["cluster", "affected"]).await["affected"],
+        expected
+    );
+    shop.get("/v1/admin/affected").await.expect(403);
 }

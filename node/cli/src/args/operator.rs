@@ -85,6 +85,8 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "URL")]
         through: Vec<String>,
     },
+    /// List the functions of all namespaces that this release's changed defaults may affect; see the changelog
+    Affected,
     /// Drain a node before maintenance: it stops leading groups and accepting work from other nodes
     Drain {
         /// Name or id of the node

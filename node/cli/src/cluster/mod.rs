@@ -7,6 +7,7 @@ mod wait;
 
 use std::collections::BTreeSet;
 
+use orama_proto::api::affected::AffectedList;
 use orama_proto::api::{ClusterStatus, DataGroupsRequest, TransferRequest};
 use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without, node_name};
 use reqwest::Method;
@@ -16,6 +17,7 @@ use super::admin::{admin_client, print_confirmation};
 use super::args::ClusterCommand;
 use super::client::{Client, Response};
 use super::error::{CliError, Result};
+use super::table::Table;
 
 const STATUS_PATH: [&str; 2] = ["admin", "cluster"];
 
@@ -48,6 +50,17 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<()> {
             show(app, &response, &status)
         }
         ClusterCommand::Check { through } => check::run(app, &client, &through).await,
+        ClusterCommand::Affected => {
+            let response = client.get(&["admin", "affected"], &[]).await?;
+            app.out.progress("The changelog says what to check in each case. A function stays listed once it is adapted.");
+            app.out.response(&response, |out, list: AffectedList| {
+                let mut table = Table::new(&["NAMESPACE", "FUNCTION", "CHANGE"]);
+                for it in list.affected {
+                    table.row([it.namespace, it.function.unwrap_or_default(), it.change]);
+                }
+                out.table(&table, "Nothing is affected.")
+            })
+        }
         ClusterCommand::Drain { node, undo } => {
             let path = ["admin", "cluster", "nodes", &node, "drain"];
             let body = serde_json::json!({ "undo": undo });

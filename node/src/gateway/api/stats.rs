@@ -36,6 +36,10 @@ impl Api {
         respond::ok(&gathered.await)
     }
 
+    pub(super) async fn affected(&self) -> HttpResult {
+        respond::ok(&self.platform.admin().affected().await?)
+    }
+
     pub(super) async fn warnings(&self) -> HttpResult {
         let admin = self.platform.admin();
         let (group, key) = LAST_BACKUP;

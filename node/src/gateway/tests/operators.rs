@@ -9,6 +9,7 @@ use crate::gateway::routes::{Policy, ROUTES, Route};
 /// The routes that the scope `read` opens. None of them may return a tenant's data or change anything.
 const READ: &[&str] = &[
     "GET /v1/admin/actors",
+    "GET /v1/admin/affected",
     "GET /v1/admin/cluster",
     "GET /v1/admin/cluster/groups/{group}/databases",
     "GET /v1/admin/domains",

@@ -1,5 +1,6 @@
 //! Routes for operating the cluster.
 
+use orama_proto::api::affected::AffectedList;
 use orama_proto::api::data_keys::DataKeyRotation;
 use orama_proto::api::database::DatabaseList;
 use orama_proto::api::node::ConsoleLink;
@@ -42,6 +43,9 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/warnings", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("Warnings", handler!(|api, _| api.warnings().await))
         .returns("Lists the cluster's problems, with advice and commands that fix them.", &[(200, json::<WarningList>)]),
+    on(GET, "/v1/admin/affected", OPERATOR_READ, Audit::Read, LimitClass::Standard)
+        .calls("Affected", handler!(|api, _| api.affected().await))
+        .returns("Lists the functions and namespaces that the changed defaults of this release may affect.", &[(200, json::<AffectedList>)]),
     on(GET, "/v1/admin/cluster", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ClusterStatus", handler!(|api, call| api.cluster_status(&call).await))
         .with(&[&WITHOUT])
