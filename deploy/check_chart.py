@@ -131,6 +131,7 @@ def defaults() -> None:
             f"Role/{name}",
             f"RoleBinding/{name}",
             f"Secret/{name}-keys",
+            f"Secret/{name}-metrics",
             f"Service/{name}",
             f"Service/{name}-headless",
             f"ServiceAccount/{name}",
@@ -766,11 +767,27 @@ def keys_are_kept() -> None:
     there = {"master-key": text("old:AAAA"), "admin-token": text("the-token-of-the-first-install")}
     there["cluster-secret"] = text("the-secret-of-the-first-install")
     with cluster_with(there) as cluster:
-        data = render(cluster=cluster)["Secret/test-orama-keys"]["data"]
-    check(data == there, f"an upgrade replaces the keys: {data}")
+        check("Secret/test-orama-keys" not in render(cluster=cluster), "a revision holds the keys")
+    for name in ("keys", "metrics"):
+        annotations = render()[f"Secret/test-orama-{name}"]["metadata"]["annotations"]
+        check("helm.sh/hook" in annotations and "helm.sh/hook-delete-policy" in annotations, f"{name}: {annotations}")
+    with cluster_with(there, ready={0: True}, pods_chart="orama-0.3.23") as cluster:
+        kept = render(cluster=cluster)["Secret/test-orama-keys"]
+    check(kept["data"] == there, f"the upgrade from 0.3 replaces the keys: {kept}")
+    check("helm.sh/hook" not in kept["metadata"]["annotations"], "Helm 3 cannot roll the upgrade from 0.3 back")
     with cluster_with({"master-key": there["master-key"]}) as cluster:
         data = render(cluster=cluster)["Secret/test-orama-keys"]["data"]
     check(data["master-key"] == there["master-key"] and data["admin-token"], "an upgrade replaces the master key")
+
+
+def the_pod_monitor_has_the_metrics_token() -> None:
+    for sets, name in [((), "test-orama-metrics"), (("secrets.existingSecret=a", "metrics.existingSecret=b"), "b")]:
+        objects = render("metrics.podMonitor.enabled=true", *sets)
+        (endpoint,) = objects["PodMonitor/test-orama"]["spec"]["podMetricsEndpoints"]
+        source = {"name": name, "key": "token"}
+        check(endpoint["authorization"] == {"credentials": source}, f"{endpoint}")
+        variable = {"name": "ORAMA_METRICS_TOKEN", "valueFrom": {"secretKeyRef": source}}
+        check(variable in container(objects, "test-orama")["env"], "the nodes lack the metrics token")
 
 
 def fixed(objects: dict[str, dict]) -> dict:
@@ -954,6 +971,7 @@ blocked_admin_api()
 tls()
 refusals()
 keys_are_kept()
+the_pod_monitor_has_the_metrics_token()
 upgrades()
 scaling()
 degraded()

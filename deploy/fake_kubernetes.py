@@ -16,6 +16,7 @@ def cluster_with(
     ready: dict[int, bool] | None = None,
     service_selector: dict[str, str] | None = None,
     ready_workers: int = 0,
+    pods_chart: str = "",
 ) -> Iterator[str]:
     """Serves a Secret with this data and a StatefulSet with these claims, and yields the URL.
 
@@ -81,7 +82,7 @@ def cluster_with(
         answers[f"/api/v1/namespaces/apps/pods/test-orama-{ordinal}"] = {
             "kind": "Pod",
             "apiVersion": "v1",
-            "metadata": {"name": f"test-orama-{ordinal}"},
+            "metadata": {"name": f"test-orama-{ordinal}", "labels": {"helm.sh/chart": pods_chart}},
             "status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]},
         }
     absent = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "NotFound", "code": 404}

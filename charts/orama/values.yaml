@@ -268,6 +268,9 @@ serviceAccount:
 metrics:
   # Adds prometheus.io/* annotations to the pods.
   scrape: true
+  # An existing Secret whose key `token` shows a scraper the names of tenants, instead of pseudonyms. When empty, the chart
+  # generates one, unless secrets.existingSecret is set.
+  existingSecret: ""
   # A PodMonitor and alert rules for the Prometheus Operator. Set `labels` if it selects resources by label.
   podMonitor:
     enabled: false

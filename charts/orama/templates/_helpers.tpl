@@ -62,6 +62,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- .Values.secrets.existingSecret | default (printf "%s-keys" (include "orama.fullname" .)) -}}
 {{- end -}}
 
+{{- /* Empty if there is none: a chart that may be rendered without its cluster cannot generate one. */}}
+{{- define "orama.metricsSecret" -}}
+{{- $generated := empty .Values.secrets.existingSecret | ternary (printf "%s-metrics" (include "orama.fullname" .)) "" -}}
+{{- .Values.metrics.existingSecret | default $generated -}}
+{{- end -}}
+
+{{- /* Not empty while a pod is from a chart before 0.4, whose revisions hold the keys. Helm 3 can roll back to such a
+revision only from one that holds them too. */}}
+{{- define "orama.hasOlderPods" -}}
+{{- $replacedLast := lookup "v1" "Pod" .Release.Namespace (printf "%s-0" (include "orama.fullname" .)) -}}
+{{- if regexMatch "-0\\.[0-3]\\.[0-9]+$" (dig "metadata" "labels" "helm.sh/chart" "" $replacedLast) -}}true{{- end -}}
+{{- end -}}
+
 {{- /* Converts a quantity to bytes for comparison, since the API server normalizes 1024Mi to 1Gi. */}}
 {{- define "orama.bytes" -}}
 {{- $factors := dict "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "M" 1000000 "G" 1000000000 "T" 1000000000000 -}}

@@ -64,6 +64,13 @@ spec:
         {{- end }}
         - name: ORAMA_METRICS_ADDR
           value: ":9090"
+        {{- with include "orama.metricsSecret" . }}
+        - name: ORAMA_METRICS_TOKEN
+          valueFrom:
+            secretKeyRef:
+              name: {{ . | quote }}
+              key: token
+        {{- end }}
         - name: ORAMA_DRAIN_DELAY
           value: {{ printf "%ds" $delay | quote }}
         - name: ORAMA_DRAIN_TIMEOUT

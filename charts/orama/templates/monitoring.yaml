@@ -17,6 +17,12 @@ spec:
     - port: metrics
       # Keeps the label `namespace` of tenants' metrics, which the pod's namespace would replace.
       honorLabels: true
+      {{- with include "orama.metricsSecret" . }}
+      authorization:
+        credentials:
+          name: {{ . | quote }}
+          key: token
+      {{- end }}
 {{- end }}
 {{- if .Values.metrics.rules.enabled }}
 ---
