@@ -9,6 +9,7 @@ mod client_disconnects;
 mod durable;
 mod event_backlog;
 mod events;
+mod forged_events;
 mod go_projects;
 mod guests_c;
 mod guests_go;

@@ -2,6 +2,7 @@
 
 mod canary_api;
 mod cli_versions;
+mod deployed_modules;
 mod hashed_assets;
 mod last_release;
 mod older_versions;

@@ -19,6 +19,10 @@ fn without_a_cluster_secret_there_is_no_mesh() {
     assert_eq!(config.settings.snapshot_every, 5_000);
     assert_eq!(config.settings.data_groups, 4);
     assert_eq!(config.settings.replace_after, Duration::from_secs(300));
+    assert_eq!(
+        config.settings.max_credential_staleness,
+        Some(Duration::from_secs(60))
+    );
     assert_eq!(config.settings.database_max_bytes, 1 << 30);
     assert_eq!(config.settings.buffered_body_max_bytes(), 10 << 20);
     assert_eq!(config.settings.streamed_body_max_bytes(), 100 << 20);
