@@ -50,11 +50,11 @@ impl Admin {
         let changes = [
             (had_open_versions, "older versions"),
             (
-                admits_clients(function) && self.meta.has_topic_trigger(namespace, name),
+                admits_clients(function) && self.meta.trigger_kinds(namespace, name).any(),
                 "forged events",
             ),
             (options.has_socket_handlers(), "socket cookies"),
-            (is_site, "site cookies and uploads"),
+            (is_site, "uploaded pages"),
             (options.site && !is_site, "second site"),
             (name.as_str() == CLAIMS_PROVIDER, "claims provider"),
             (bindings.any(|(_, kind)| kind == "hyperdrive"), "Hyperdrive"),

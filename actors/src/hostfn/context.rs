@@ -78,7 +78,8 @@ async fn request_id(mut caller: Caller<'_, Guest>) -> HostResult {
 
 /// The HTTP request that started the function, as JSON; nothing for a message, a schedule or another function.
 async fn http_request(mut caller: Caller<'_, Guest>) -> HostResult {
-    caller.data_mut().event_guard.asked_for_request();
+    let guest = caller.data_mut();
+    guest.event_guard.asked_for_request(guest.kind);
     let http = caller.data().http_request.as_ref();
     match http.and_then(|http| http.request.clone()) {
         Some(request) if caller.data().in_call => {

@@ -4,6 +4,7 @@
 //! caller without a key must ask what started it, or who calls it, before it has an effect or a result.
 
 use orama_proto::invocation::LogLevel;
+use orama_proto::invocation_kind::InvocationKind;
 
 use super::failure::Stop;
 use super::guest::Guest;
@@ -12,7 +13,7 @@ const FORBIDDEN: i32 = 403;
 /// All that the caller learns.
 const RESPONSE: &[u8] = b"\nthis input is not accepted from this caller\n";
 const HAS_NOT_ASKED: &str = "rejected a request without an API key, because its input looks like an event and the \
-    function has a topic trigger. To serve such requests, first check the trigger (fn.Trigger or trigger()) or the caller";
+    function has a trigger. To serve such requests, first check the trigger (fn.Trigger or trigger()) or the caller";
 
 /// Whether a guest still has to ask.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub enum EventGuard {
     Open,
     /// A compiled function has not asked yet.
     Program,
+    /// A new instance of a compiled function has not called its SDK's `ServeObjects` yet, which asks too.
+    Objects,
     /// A script's engine has not chosen the handler yet, for which it asks too.
     Engine,
     /// A script has not asked yet.
@@ -31,13 +34,15 @@ impl EventGuard {
     pub(crate) fn asked_for_trigger(&mut self) {
         *self = match self {
             Self::Engine => Self::Script,
+            Self::Objects => Self::Program,
             Self::Open | Self::Program | Self::Script => Self::Open,
         };
     }
 
-    /// In a script, only the engine reads the request of a handler that takes JSON.
-    pub(crate) fn asked_for_request(&mut self) {
-        if *self == Self::Program {
+    /// A script's engine asks only for a `fetch` handler, except in a service call.
+    pub(crate) fn asked_for_request(&mut self, kind: InvocationKind) {
+        let is_script = matches!(self, Self::Engine | Self::Script);
+        if !is_script || kind != InvocationKind::ServiceCall {
             *self = Self::Open;
         }
     }
@@ -46,7 +51,8 @@ impl EventGuard {
 impl Guest {
     /// Stops a guest that is about to act, and has not asked.
     pub(crate) fn check_event_guard(&mut self) -> wasmtime::Result<()> {
-        if self.event_guard == EventGuard::Open {
+        // The top level of a script has no input.
+        if matches!(self.event_guard, EventGuard::Open | EventGuard::Engine) {
             return Ok(());
         }
         Err(self.reject_forged_event(HAS_NOT_ASKED))

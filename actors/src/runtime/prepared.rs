@@ -14,6 +14,7 @@ use super::bursts::Bursts;
 use super::cache::Compiled;
 use super::call::Call;
 use super::error::ModuleError;
+use super::event_guard::EventGuard;
 use super::guest::{Allocator, Guest, Stdout};
 use super::headroom::{Headroom, PAGE};
 use super::limiter::GUEST_BYTES;
@@ -70,6 +71,8 @@ pub struct PreparedModule {
     pub(crate) recent: Arc<RecentPeak>,
     /// Whether the module can read the HTTP request that starts it.
     pub(crate) reads_request: bool,
+    /// Whether it is a compiled program that can run as a Durable Object.
+    serves_objects: bool,
     /// Whether it is a command that can ask for another invocation.
     pub(crate) is_reusable: bool,
     /// Whether it gets its function's variables through WASI.
@@ -177,6 +180,7 @@ impl PreparedModule {
             last_call: LastCall::default(),
             bursts: Bursts::default(),
             reads_request,
+            serves_objects: module.imports().any(|i| i.name() == "durable_self"),
             is_reusable,
             wants_env,
             wants_secrets,
@@ -338,6 +342,9 @@ impl PreparedModule {
         let mut guest = Guest::new(call, self.allocator(), stdout, self.headroom);
         guest.wants_env = self.wants_env;
         guest.wants_secrets = self.wants_secrets;
+        if self.serves_objects && guest.event_guard == EventGuard::Program {
+            guest.event_guard = EventGuard::Objects;
+        }
         guest
     }
 

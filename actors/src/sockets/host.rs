@@ -60,6 +60,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
 ];
 
 async fn client_id(mut caller: Caller<'_, Guest>) -> HostResult {
+    caller.data_mut().event_guard = crate::runtime::EventGuard::Open;
     match own_client(caller.data()) {
         Some(client) => return_bytes(&mut caller, client.to_string().as_bytes()).await,
         None => Ok(0),

@@ -53,6 +53,19 @@ pub struct Trigger {
     pub topics: Option<TopicPattern>,
 }
 
+/// Which kinds of trigger a function has.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct TriggerKinds {
+    pub topic: bool,
+    pub schedule: bool,
+}
+
+impl TriggerKinds {
+    pub fn any(self) -> bool {
+        self.topic || self.schedule
+    }
+}
+
 impl From<TriggerRecord> for Trigger {
     fn from(record: TriggerRecord) -> Self {
         let topics = match &record.source {

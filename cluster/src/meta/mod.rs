@@ -46,7 +46,7 @@ use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
 
 pub use audit_scope::{AuditScope, RequestAudit};
-pub use catalog::Trigger;
+pub use catalog::{Trigger, TriggerKinds};
 pub(crate) use machine::MetaMachine;
 pub use pins::pin_setting;
 pub use quotas::LimitedNamespace;

@@ -9,7 +9,7 @@ use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ContentId, FunctionName, Namespace, SecretName, Timestamp, Topic};
 
-use super::catalog::{Catalog, Function, NamespaceContents, Trigger};
+use super::catalog::{Catalog, Function, NamespaceContents, Trigger, TriggerKinds};
 use super::{MetaStore, NamespaceEntry};
 
 impl MetaStore {
@@ -209,10 +209,17 @@ impl MetaStore {
         triggers
     }
 
-    pub fn has_topic_trigger(&self, namespace: &Namespace, function: &FunctionName) -> bool {
+    pub fn trigger_kinds(&self, namespace: &Namespace, function: &FunctionName) -> TriggerKinds {
         self.read_namespace(namespace, |contents| {
-            let mut all = contents.triggers.values();
-            all.any(|it| it.topics.is_some() && it.record.function == *function)
+            let all = contents.triggers.values();
+            let mut kinds = TriggerKinds::default();
+            for trigger in all.filter(|it| it.record.function == *function) {
+                match trigger.record.source {
+                    TriggerSource::Topic(_) => kinds.topic = true,
+                    TriggerSource::Schedule(_) => kinds.schedule = true,
+                }
+            }
+            kinds
         })
     }
 

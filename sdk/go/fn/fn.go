@@ -135,7 +135,7 @@ func run(in io.Reader, out io.Writer, handler func([]byte) ([]byte, error)) erro
 	if err != nil {
 		return fmt.Errorf("reading the input: %w", err)
 	}
-	output, err := handler(input)
+	output, err := withInput(input, handler)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,9 @@ func ParseJSON(input []byte, into any) error {
 	if err := unmarshal(input, into); err != nil {
 		return invalidInput(err)
 	}
-	rejectForgedEvent(reflect.ValueOf(into), false)
+	if isInput(input) {
+		rejectForgedEvent(reflect.ValueOf(into), false)
+	}
 	return nil
 }
 

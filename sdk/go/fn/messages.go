@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"runtime"
 )
 
 // Event is the input of a function invoked by a pub/sub trigger:
@@ -28,6 +29,23 @@ type Event[Data any] struct {
 	Timestamp int64 `json:"timestamp"`
 	// Sender is the end user who published the message. It is empty if an API key or a function did.
 	Sender string `json:"sender"`
+}
+
+// runningInput is the input of the handler of Run that is running.
+var runningInput []byte
+
+func withInput(input []byte, handler func([]byte) ([]byte, error)) ([]byte, error) {
+	// Only native tests run handlers in parallel.
+	if runtime.GOARCH == "wasm" {
+		runningInput = input
+		defer func() { runningInput = nil }()
+	}
+	return handler(input)
+}
+
+// isInput is false for JSON that is known to come from elsewhere, such as an event that the function has stored.
+func isInput(data []byte) bool {
+	return runningInput == nil || bytes.Contains(runningInput, data)
 }
 
 // rejectForgedEvent ends the invocation if its decoded input is an Event from a caller without a key. A struct that

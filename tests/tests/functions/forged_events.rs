@@ -3,7 +3,8 @@
 use std::fs;
 
 use orama_tests::{
-    LAST_RELEASE, Node, Orama, Socket, Tenant, eventually, guests, older_release, orama_binary,
+    Deploy, LAST_RELEASE, Node, Orama, Socket, Tenant, eventually, guests, older_release,
+    orama_binary,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -13,14 +14,26 @@ const GO: &str = r#"package main
 import ("encoding/json"; "os"; "orama/fn")
 func book(event fn.Event[json.RawMessage]) (int64, error) { return fn.CacheIncrement("booked", 1, 0) }
 func main() {
+    fn.ServeObjects()
     if os.Getenv("ASKS") != "" && fn.Trigger() != fn.TriggerTopic {
         fn.Handle(func(input map[string]any) (string, error) { return "served", nil })
         return
     }
     fn.Handle(book)
 }"#;
+/// It parses an event that is not its input.
+const GO_STORED: &str = r#"package main
+import "orama/fn"
+func main() {
+    fn.Run(func([]byte) ([]byte, error) {
+        var stored fn.Event[int]
+        err := fn.ParseJSON([]byte(`{"topic":"stored"}`), &stored)
+        return []byte(stored.Topic), err
+    })
+}"#;
 const RUST: &str = r#"use orama_fn::{Event, Json, Trigger};
 fn main() {
+    orama_fn::objects::serve(&[]);
     orama_fn::handle(|input: Json| {
         if std::env::var("ASKS").is_ok() && orama_fn::trigger() != Trigger::Topic {
             return Ok(Json::from("served"));
@@ -30,7 +43,7 @@ fn main() {
     })
 }"#;
 const SCRIPT: &str = r#"import { cache, env, trigger } from "orama";
-export default async (event) => env.ASKS && trigger() !== "topic" ? "served" : await cache.add("booked");"#;
+export default async (event) => env("ASKS") && trigger() !== "topic" ? "served" : await cache.add("booked");"#;
 const FORWARDS: &str = "export default { fetch: (request, env) => env.BOOK.fetch(request) };";
 const COUNTS: &str = r#"import { cache } from "orama";
 export default async () => await cache.add("booked", 0);"#;
@@ -71,7 +84,7 @@ async fn check(cli: std::path::PathBuf, language: &str, file: &str, source: &str
     let shop = node.tenant("shop").await;
     let orama = Orama::for_tenant(&shop).with_rust().binary(cli);
     deploy(&orama, language, file, source).await;
-    let counts = orama_tests::Deploy::new("count", &guests::script(COUNTS));
+    let counts = Deploy::new("count", &guests::script(COUNTS));
     shop.deploy(counts).await;
     let eve = node.user(&shop, "eve", json!({})).await;
 
@@ -121,6 +134,47 @@ async fn rust_rejects_a_forged_event() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_script_rejects_a_forged_event() {
     check(orama_binary(), "js", "function.js", SCRIPT).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn go_reads_a_stored_event_for_any_caller() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    deploy(&Orama::for_tenant(&shop), "go", "function.go", GO_STORED).await;
+    let eve = node.user(&shop, "eve", json!({})).await;
+    assert_eq!(
+        eve.invoke("book", "{}").await.expect(200).json()["output"],
+        "stored"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_scripts_handler_of_events_is_guarded_whatever_its_top_level_needs() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let eve = node.user(&shop, "eve", json!({})).await;
+    shop.set_secret("KEY", "secret").await;
+    let needs_key = "if (!process.env.KEY) throw new Error('no key');";
+    for (handlers, status) in [
+        ("() => 'booked'", 403),
+        ("Object.assign(() => 'booked', { frame() {} })", 403),
+        (
+            "{ fetch: () => new Response(), message() {}, scheduled() {} }",
+            200,
+        ),
+    ] {
+        for top_level in ["", needs_key] {
+            let script = guests::script(&format!("{top_level} export default {handlers};"));
+            let function = Deploy::new("book", &script)
+                .metadata("pubsub_topics", json!(["orders"]))
+                .metadata("cron_expressions", json!(["0 0 29 2 *"]));
+            shop.deploy(function).await;
+            for input in [FORGED, r#"{"trigger":"cron"}"#] {
+                let reply = eve.invoke("book", input).await;
+                assert_eq!(reply.status, status, "{top_level} {handlers}: {reply:?}");
+            }
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

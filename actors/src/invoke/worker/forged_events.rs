@@ -1,15 +1,17 @@
-//! Recognises the requests that a function could take for an event of its topic trigger.
+//! Recognises the requests that a function could take for an event of its triggers.
 
 use std::collections::HashMap;
 
+use orama_cluster::meta::TriggerKinds;
 use serde::de::IgnoredAny;
 
 use super::request::Request;
 use super::resolve::Catalog;
 use crate::runtime::{EventGuard, PreparedModule};
 
-/// The fields of an event on which a handler acts.
-const FIELDS: [&str; 5] = ["TOPIC", "DATA", "DATA_BASE64", "DATA_TEXT", "SENDER"];
+/// The fields on which a handler of messages acts, and those by which it knows a cron tick.
+const MESSAGE: [&str; 5] = ["TOPIC", "DATA", "DATA_BASE64", "DATA_TEXT", "SENDER"];
+const TICK: [&str; 2] = ["TRIGGER", "CRON"];
 
 pub(super) fn guard(
     catalog: &dyn Catalog,
@@ -20,23 +22,26 @@ pub(super) fn guard(
     let function = &request.function;
     let closed = match module.script.as_ref().map(|script| &script.description) {
         None => EventGuard::Program,
-        // Requests and frames have handlers of their own.
-        Some(script) if script.reads_request || script.serves_sockets => return EventGuard::Open,
+        // Requests have a handler of their own.
+        Some(_) if function.spec.options.wrangler && module.reads_request => {
+            return EventGuard::Open;
+        }
+        Some(script) if script.reads_request && !script.env_reads.has_failed() => {
+            return EventGuard::Open;
+        }
         Some(_) => EventGuard::Engine,
     };
-    let is_streamed = || {
-        request
-            .http_request
-            .as_ref()
-            .is_some_and(|http| http.body().is_some())
-    };
-    if request
+    if !request
         .kind
         .has_client_input(request.trigger, request.lineage)
-        && request.principal.is_outsider_of(&function.namespace)
-        && catalog.has_topic_trigger(&function.namespace, &function.name)
-        && (is_streamed() || resembles_event(input))
+        || !request.principal.is_outsider_of(&function.namespace)
     {
+        return EventGuard::Open;
+    }
+    let triggers = catalog.trigger_kinds(&function.namespace, &function.name);
+    let http = request.http_request.as_ref();
+    let is_streamed = http.is_some_and(|http| http.body().is_some());
+    if triggers.any() && (is_streamed || resembles_event(input, triggers)) {
         closed
     } else {
         EventGuard::Open
@@ -44,17 +49,16 @@ pub(super) fn guard(
 }
 
 /// Whether the JSON decoder of any SDK might fill an event from the input.
-fn resembles_event(input: &[u8]) -> bool {
+fn resembles_event(input: &[u8], triggers: TriggerKinds) -> bool {
+    let is_of_event = |name: &str| {
+        triggers.topic && MESSAGE.contains(&name) || triggers.schedule && TICK.contains(&name)
+    };
     let json = input.strip_prefix("\u{feff}".as_bytes()).unwrap_or(input);
     match json.trim_ascii_start().first() {
         // Go ignores the case of a name, and accepts text that serde rejects.
         Some(b'{') => serde_json::from_slice::<HashMap<String, IgnoredAny>>(json)
             .ok()
-            .is_none_or(|fields| {
-                fields
-                    .keys()
-                    .any(|name| FIELDS.contains(&name.to_uppercase().as_str()))
-            }),
+            .is_none_or(|fields| fields.keys().any(|name| is_of_event(&name.to_uppercase()))),
         // serde fills a struct from a list too.
         Some(b'[') => true,
         _ => false,
@@ -64,6 +68,11 @@ fn resembles_event(input: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const TOPIC: TriggerKinds = TriggerKinds {
+        topic: true,
+        schedule: false,
+    };
 
     #[test]
     fn every_spelling_of_an_event_is_recognised() {
@@ -76,7 +85,7 @@ mod tests {
             r#"["id", "topic", 1]"#,
             "\u{feff}{\"topic\": \"a\"}",
         ] {
-            assert!(resembles_event(input.as_bytes()), "{input}");
+            assert!(resembles_event(input.as_bytes(), TOPIC), "{input}");
         }
         for input in [
             "",
@@ -84,8 +93,9 @@ mod tests {
             "data",
             r#""{\"data\": 1}""#,
             r#"{"order": {"data": 1}}"#,
+            r#"{"cron": "* * * * *"}"#,
         ] {
-            assert!(!resembles_event(input.as_bytes()), "{input}");
+            assert!(!resembles_event(input.as_bytes(), TOPIC), "{input}");
         }
     }
 }

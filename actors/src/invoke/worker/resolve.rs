@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use orama_cluster::MetaStore;
+use orama_cluster::meta::TriggerKinds;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Scope};
@@ -23,7 +24,7 @@ pub(crate) trait Catalog: Send + Sync + 'static {
     /// Whether such a version exists that is not deleted, active or not.
     fn exists(&self, namespace: &Namespace, name: &FunctionName, version: Option<u64>) -> bool;
 
-    fn has_topic_trigger(&self, namespace: &Namespace, name: &FunctionName) -> bool;
+    fn trigger_kinds(&self, namespace: &Namespace, name: &FunctionName) -> TriggerKinds;
 
     /// See [`MetaStore::confirm`]. The error message is only logged.
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
@@ -43,8 +44,8 @@ impl Catalog for MetaStore {
         self.function(namespace, name, version).is_some()
     }
 
-    fn has_topic_trigger(&self, namespace: &Namespace, name: &FunctionName) -> bool {
-        Self::has_topic_trigger(self, namespace, name)
+    fn trigger_kinds(&self, namespace: &Namespace, name: &FunctionName) -> TriggerKinds {
+        Self::trigger_kinds(self, namespace, name)
     }
 
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>> {

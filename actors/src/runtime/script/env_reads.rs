@@ -17,6 +17,11 @@ pub(crate) struct EnvReads {
 }
 
 impl EnvReads {
+    /// Whether the top level failed, so that the script's handlers are not known.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.error.is_some()
+    }
+
     /// The first of a function's variables and secrets that the top level reads.
     pub(crate) fn first_of(&self, mut configured: impl Iterator<Item = String>) -> Option<String> {
         configured.find(|name| self.all || self.names.contains(name))

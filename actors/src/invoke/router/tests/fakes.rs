@@ -60,8 +60,8 @@ impl Catalog for Shared {
     fn exists(&self, namespace: &Namespace, name: &FunctionName, version: Option<u64>) -> bool {
         self.0.find(namespace, name, version).is_some()
     }
-    fn has_topic_trigger(&self, _: &Namespace, _: &FunctionName) -> bool {
-        false
+    fn trigger_kinds(&self, _: &Namespace, _: &FunctionName) -> orama_cluster::meta::TriggerKinds {
+        Default::default()
     }
     fn confirm(&self, _: Instant) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {

@@ -157,7 +157,10 @@ impl Node {
         let slots = self.invoker.admission.limits().per_namespace;
         let before = self.gate.waiting.load(Ordering::SeqCst);
         for _ in 0..slots {
-            drop(self.spawn(invoke(function)));
+            // The version may have been replaced.
+            let mut request = invoke(function);
+            request.principal = Arc::new(orama_proto::invocation::Principal::Admin);
+            drop(self.spawn(request));
         }
         until(|| self.gate.waiting.load(Ordering::SeqCst) == before + slots).await;
     }
