@@ -12,6 +12,10 @@ pub fn is_local(name: &str) -> bool {
     name == LOCAL || port.is_some_and(|port| port.parse::<u16>().is_ok())
 }
 
+pub fn is_production(section: &str) -> bool {
+    PRODUCTION.contains(&section.to_lowercase().as_str())
+}
+
 /// The section that an environment without one may be meant to get, in which case the top level must not apply. That
 /// is a section with a similar name, or the one for production, beside which the top level is for development.
 pub fn section_meant_by<'a>(
@@ -30,7 +34,7 @@ pub fn section_meant_by<'a>(
             .zip(section.bytes())
             .take_while(|(a, b)| a == b)
             .count();
-        PRODUCTION.contains(&section.as_str())
+        is_production(&section)
             || shared >= 4
             || is_abbreviation(&own, &section)
             || is_abbreviation(&section, &own)

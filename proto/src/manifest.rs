@@ -9,7 +9,7 @@ mod values;
 pub(crate) use self::values::FromYaml;
 use crate::api::DeployMetadata;
 use crate::durable_objects::ClassMigrations;
-use crate::environment::section_meant_by;
+use crate::environment::{is_production, section_meant_by};
 use crate::function::settings::{NOT_OFFERED, Range};
 use crate::function::{FunctionSpec, KnownOptions};
 use crate::trigger::TriggerSource;
@@ -71,6 +71,8 @@ pub struct Manifest {
     pub build: BuildSettings,
     /// The stage whose overrides were applied, if any.
     pub stage: Option<String>,
+    /// The stage for production, if there is one.
+    pub production_stage: Option<String>,
 }
 
 /// The key of the per-environment overrides.
@@ -139,6 +141,7 @@ impl Manifest {
                 chosen.stage = Some(name.clone());
             }
         }
+        chosen.production_stage = stages.keys().find(|name| is_production(name)).cloned();
         Ok(chosen)
     }
 
@@ -279,6 +282,7 @@ impl Manifest {
             class_migrations,
             build,
             stage: None,
+            production_stage: None,
         })
     }
 }

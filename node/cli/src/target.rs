@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use super::args::GlobalArgs;
 use super::client::Client;
 use super::credentials::{Credentials, namespace_of};
-use super::environments::{Environments, LOCAL, base_url, normalized_url};
+use super::environments::{Environments, LOCAL, base_url, is_local, normalized_url};
 use super::error::{CliError, Result};
 use super::files::Home;
 
@@ -95,6 +95,15 @@ pub struct Target {
 }
 
 impl Target {
+    /// Whether this is the environment of `orama dev`, or a URL of this machine.
+    pub fn is_development(&self) -> bool {
+        let is_loopback = matches!(
+            self.url.host_str(),
+            Some("localhost" | "127.0.0.1" | "[::1]")
+        );
+        self.environment.as_deref().map_or(is_loopback, is_local)
+    }
+
     /// # Errors
     /// Two URLs that disagree, an unknown environment, unreadable files.
     pub fn resolve(home: &Home, vars: &Variables, global: &GlobalArgs) -> Result<Self> {

@@ -37,6 +37,9 @@ async fn production_gets_neither_the_top_level_nor_the_keys_of_development() {
         "name: app\nstages:\n  production: {memory: 128}\n",
     );
     fails(&["function", "deploy"], "`prod: {}`").await;
+    let elsewhere = ["deploy", "--api-url", "http://127.0.0.2:1"];
+    let output = orama.run(&elsewhere).await.expect_code(1);
+    assert!(output.stderr.contains("--env NAME"), "{}", output.all());
     write(
         "function.yaml",
         "name: app\nstages:\n  production: {memory: 128}\n  prod: {}\n",

@@ -45,6 +45,7 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
     let target = app.target()?;
     let environment = target.environment.as_deref();
     let mut project = Project::open_for_gateway(&args.dir, environment)?;
+    project.reject_unnamed(&target)?;
     if let Some(sources) = SourceBuild::of(&project.dir, environment) {
         warn_of_stale_output(app, &sources);
     }

@@ -52,6 +52,9 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         built = build_sources(app, args, environment) => built?,
     }
     let mut projects = projects(app, args, environment)?;
+    for project in projects.iter().filter(|_| !args.dev) {
+        project.reject_unnamed(&target)?;
+    }
     for project in projects
         .iter_mut()
         .filter(|it| args.dev && it.wrangler.is_some())

@@ -10,6 +10,7 @@ use wasmparser::Payload;
 
 use super::super::error::{CliError, Result};
 use super::super::prompt::file_bytes;
+use super::super::target::Target;
 use super::wrangler::{self, Config, OUTPUT_DIR};
 
 /// The module's file name.
@@ -77,6 +78,25 @@ impl Project {
             config.reject_dev_build(environment)?;
         }
         Ok(project)
+    }
+
+    /// Fails if a target without a name would get the top-level settings, although production has others.
+    pub fn reject_unnamed(&self, target: &Target) -> Result<()> {
+        if target.environment.is_some() || target.is_development() {
+            return Ok(());
+        }
+        let is_chosen = std::env::var_os("CLOUDFLARE_ENV").is_some();
+        let config = self.wrangler.as_ref();
+        let config = config.filter(|it| it.environment.is_none() && !is_chosen);
+        let section = config.and_then(|it| it.production.as_ref());
+        let Some(name) = self.manifest.production_stage.as_ref().or(section) else {
+            return Ok(());
+        };
+        Err(CliError::Failed(format!(
+            "{} has settings for {name}, but a URL selects no environment; name the target with `orama env add NAME \
+             URL`, and deploy with `--env NAME`",
+            self.manifest.name
+        )))
     }
 
     /// Prefers the author's configuration to a generated one, so that tests do not depend on the last build.

@@ -7,12 +7,10 @@ use encoding_rs::Encoding;
 use orama_proto::SecretName;
 use orama_proto::api::SecretList;
 use orama_proto::limits::{MIB, SECRET_VALUE_MAX_BYTES};
-use reqwest::Url;
 use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::App;
-use crate::environments::is_local;
 use crate::error::{CliError, Result};
 use crate::function::wrangler::Config;
 use crate::output::Output;
@@ -31,10 +29,7 @@ pub async fn run(
     encoding: &'static Encoding,
 ) -> Result<()> {
     let target = app.target()?;
-    let is_development = target
-        .environment
-        .as_deref()
-        .map_or_else(|| is_loopback(&target.url), is_local);
+    let is_development = target.is_development();
     let environment = target.environment;
     let config = match Config::find_original(Path::new("."), environment.as_deref()) {
         // A named file does not depend on the configuration.
@@ -109,10 +104,6 @@ pub async fn run(
     app.out.value_or_line(&json, text)
 }
 
-fn is_loopback(url: &Url) -> bool {
-    matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"))
-}
-
 /// Keeps the files that are named for the environment. The others hold a developer's keys.
 fn without_development_files(mut files: Vec<PathBuf>) -> Result<Vec<PathBuf>> {
     files.retain(|file| {
@@ -181,7 +172,7 @@ pub(super) fn read(
         };
         let parsed = parse(&text, warn).map_err(|line| {
             CliError::Failed(format!(
-                "{}:{line}: expected NAME=VALUE, with closed quotes and at most {SECRET_VALUE_MAX_BYTES} bytes; \
+                "{}:{line}: expected NAME=VALUE, with a valid name, closed quotes and at most {SECRET_VALUE_MAX_BYTES} bytes; \
                  nothing was imported",
                 file.display()
             ))

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use orama_proto::environment::section_meant_by;
+use orama_proto::environment::{is_production, section_meant_by};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -34,6 +34,8 @@ pub struct Config {
     pub file: PathBuf,
     /// The `env.NAME` that was applied, if any.
     pub environment: Option<String>,
+    /// The `env.NAME` for production, if there is one.
+    pub production: Option<String>,
     pub settings: Settings,
     /// The keys that `settings` leaves out, and that a deploy must report.
     pub(super) findings: Findings,
@@ -103,8 +105,13 @@ impl Config {
         let mut findings = Findings::default();
         let mut keys = read_keys(&file, &mut findings)?;
         findings.add_unknown_keys(&keys, is_toml(&file));
+        let sections: Environments = parse(&file, keys.clone())?;
+        let production = sections.names().find(|name| is_production(name));
         let environment = select(&file, &mut keys, environment, &mut findings)?;
-        Self::from_keys(file, keys, environment, findings)
+        Ok(Self {
+            production: production.map(str::to_owned),
+            ..Self::from_keys(file, keys, environment, findings)?
+        })
     }
 
     fn from_keys(
@@ -126,6 +133,7 @@ impl Config {
         let mut config = Self {
             file,
             environment,
+            production: None,
             settings,
             findings,
         };
