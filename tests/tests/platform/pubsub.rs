@@ -105,13 +105,14 @@ async fn a_thousand_subscribers_get_a_million_messages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_subscriber_is_notified_of_dropped_messages() {
-    const SENT: u64 = 20_000;
+    // Few and large, because the node closes a subscriber that reads nothing for long.
+    const SENT: u64 = 1_000;
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let mut slow = Subscriber::open(&tenant, "t").await;
     let mut fast = Subscriber::open(&tenant, "t").await;
     for n in 0..SENT {
-        fast.send(format!("{n} {}", "x".repeat(1_000))).await;
+        fast.send(format!("{n} {}", "x".repeat(20_000))).await;
         // This subscriber keeps up, so only the other falls behind.
         assert!(matches!(fast.next().await, SubscriberEvent::Message(_)));
     }
