@@ -197,7 +197,7 @@ impl Auth {
     ) -> Result<WalletSession, ApiError> {
         let mut token = self.refresh_token(text).await?;
         let sessions = self.sessions(request_id, &token.namespace);
-        // This comes first, so that its failure leaves the refresh token valid. A reused token goes on to end its session.
+        // The provider runs first, so that its failure leaves the refresh token valid. A reused token skips it.
         let mut access = None;
         if self.has_claims_provider(&token.namespace)
             && let Some(wallet) = sessions.wallet(&token).await?

@@ -14,12 +14,12 @@ export async function confirm({ code }: Input) {
   const owner = await ownerOfCode(code, "confirm");
   const user = (await db.first<User>`SELECT * FROM people WHERE id = (${owner})`) ?? rejectCode();
   const isCreator = isCreatedBy(user, await signedInUser());
-  const doubtful = sql`SELECT id FROM people
+  const unverified = sql`SELECT id FROM people
     WHERE id = (${owner}) AND NOT confirmed AND password != '' AND NOT ${isCreator}`;
   const [, , , cleared, confirmed] = await db.transaction(
-    ...revokeCredentials(doubtful),
-    sql`DELETE FROM identities WHERE person = (${doubtful})`,
-    sql`UPDATE people SET password = '' WHERE id = (${doubtful})`,
+    ...revokeCredentials(unverified),
+    sql`DELETE FROM identities WHERE person = (${unverified})`,
+    sql`UPDATE people SET password = '' WHERE id = (${unverified})`,
     sql`UPDATE people SET confirmed = 1 WHERE id = (${owner})`,
     sql`UPDATE identities SET after_confirmation = 1 WHERE person = (${owner}) AND ${isCreator}`,
     sql`DELETE FROM letters WHERE person = (${owner}) AND purpose = 'confirm'`,
