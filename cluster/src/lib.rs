@@ -28,7 +28,9 @@ pub use erasure::Erasure;
 pub use files::{FileError, Files};
 pub use journal::{JournalError, JournalStats, JournalStore, SearchPage};
 pub use live::{LiveError, LiveState};
-pub use membership::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError, Seed};
+pub use membership::{
+    Cluster, ClusterError, ClusterOptions, Divergence, LinkOptions, OperationError, Seed,
+};
 pub use meta::{MetaStore, NamespaceEntry, ProposeError, Resync};
 pub use orama_mesh::{
     self as mesh, CallError, Callers, Declined, Handler, Incoming, Lane, Mesh, Rpc, Service, rpc,
@@ -41,7 +43,7 @@ pub use orama_sql::disk::{free_bytes, free_ratio, has_space_for_bulk};
 pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, SQL_STACK_BYTES, SessionUse, SqlLines, SqlSpan,
     SqlStatement, SqlTooLong, builds_index, explain_limit_failure, first_word, is_comment,
-    pragma_rejection, rewrite_limit, split_sql, sql_statements, tokens_and_comments,
-    turns_foreign_keys_off, unquoted, with_arguments,
+    number_parameters, pragma_rejection, rewrite_limit, split_sql, sql_statements,
+    tokens_and_comments, turns_foreign_keys_off, unquoted, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

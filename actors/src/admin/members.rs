@@ -51,9 +51,9 @@ impl Admin {
         with_loads(status, &self.router.loads().into_iter().collect())
     }
 
-    /// The field `diverged` of the status, without the rest.
-    pub async fn diverged_members(&self) -> Vec<String> {
-        self.cluster.diverged_members(STATUS_TIMEOUT).await
+    /// The members whose changes a backup may lack.
+    pub async fn divergence(&self) -> orama_cluster::Divergence {
+        self.cluster.divergence(STATUS_TIMEOUT).await
     }
 
     /// Like [`Self::cluster_status`], with the data of which only one member has a usable copy.
@@ -88,6 +88,10 @@ impl Admin {
         node: &str,
         accept_data_loss: bool,
     ) -> Result<Departure, ApiError> {
+        if !accept_data_loss {
+            let checked = self.cluster.check_histories_without(node).await;
+            checked.map_err(errors::operation)?;
+        }
         let deadline = Instant::now() + LEAVE_TIMEOUT;
         let result = self
             .cluster

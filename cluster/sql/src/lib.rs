@@ -21,6 +21,7 @@ mod golden;
 mod kv_and_r2_tables;
 mod meter;
 mod own_tables;
+mod parameters;
 mod points;
 mod raw;
 mod reader;
@@ -42,13 +43,14 @@ pub use databases::{
 };
 pub use dump::{
     Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlSpan, SqlStatement, SqlTooLong,
-    builds_index, first_word, is_search_table, split_sql, sql_statements, turns_foreign_keys_off,
-    with_arguments,
+    builds_index, external_content, first_word, is_search_table, split_sql, sql_statements,
+    turns_foreign_keys_off, with_arguments,
 };
 pub use durable_object_tables::ACTOR_PART_BYTES;
 pub use error_kind::SqlErrorKind;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
+pub use parameters::number_parameters;
 pub use reader::{Query, query_file};
 pub use restore::{
     Adoption, BackupDatabase, RecordedFile, Restore, RestoreError, RestoreFile, read_copy, restores,

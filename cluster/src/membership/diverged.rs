@@ -10,6 +10,7 @@ use orama_mesh::Mesh;
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use orama_raft::LogDivergence;
+use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
 use super::changes::Changes;
@@ -21,7 +22,7 @@ use crate::data_dir::{divergence_marker, write_atomically};
 
 /// It has a line for each diverged node: its id, whether it was a member, and its name.
 const FILE: &str = "diverged-members";
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A diverged member exits within this time, so one that stays linked for longer has been repaired.
 const REPAIRED_AFTER: Duration = Duration::from_secs(60);
 const REPAIR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,11 +31,11 @@ const WORKER_DIVERGED: &str = "the members lack changes that this worker has see
     older copies of their data directories: restart it";
 
 /// A node that has reported its divergence.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct DivergedNode {
-    name: String,
+    pub(super) name: String,
     /// False if it joined after the copies from which this cluster was restored.
-    was_member: bool,
+    pub(super) was_member: bool,
 }
 
 impl DivergedNode {
@@ -122,21 +123,47 @@ pub(super) async fn record(core: &Core, id: NodeId) {
     );
     let was_member = member.is_some();
     let node = DivergedNode { name, was_member };
+    remember(core, id, node.clone()).await;
+    // A node can notice its divergence through its first link, and exit before it has the others.
+    let mut members = core.linked_others(&topology);
+    members.retain(|member| *member != id);
+    let request = Request::PeerDiverged { id, node };
+    core.call_all(&members, &request, REPORT_TIMEOUT).await;
+}
+
+/// Serves [`Request::PeerDiverged`].
+pub(super) async fn remember(core: &Core, id: NodeId, node: DivergedNode) {
     // The mailbox is closed only while this node stops too.
     let _ = core.diverged.mailbox.send((id, node)).await;
 }
 
 /// The names that any reachable member knows. Workers, and members that were down or joined later, were not told.
-pub(super) async fn gather(core: &Core, within: Duration) -> Vec<String> {
-    let members = core.linked_others(&core.meta.topology());
+pub(super) async fn gather(core: &Core, within: Duration) -> Divergence {
+    let topology = core.meta.topology();
+    let members = core.linked_others(&topology);
     let mut names = BTreeSet::from_iter(core.diverged.names());
+    let mut responding = BTreeSet::from([core.node]);
     let request = Request::DivergedMembers;
-    for (_, response) in core.call_all(&members, &request, within).await {
+    for (node, response) in core.call_all(&members, &request, within).await {
         if let Response::DivergedMembers(reported) = response {
             names.extend(reported);
+            responding.insert(node);
         }
     }
-    names.into_iter().collect()
+    let silent = topology
+        .nodes
+        .values()
+        .filter(|it| !responding.contains(&it.id));
+    Divergence {
+        diverged: names.into_iter().collect(),
+        unreachable: silent.map(|member| member.name.clone()).collect(),
+    }
+}
+
+/// The names of the members that have diverged, and of those that may have.
+pub struct Divergence {
+    pub diverged: Vec<String>,
+    pub unreachable: Vec<String>,
 }
 
 fn read(dir: &Path) -> BTreeMap<NodeId, DivergedNode> {

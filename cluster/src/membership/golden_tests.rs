@@ -88,6 +88,16 @@ fn golden_membership_messages() {
         ("damage", Request::Damage),
         ("diverged", Request::Diverged),
         ("diverged-members", Request::DivergedMembers),
+        (
+            "peer-diverged",
+            Request::PeerDiverged {
+                id: NodeId(3),
+                node: super::diverged::DivergedNode {
+                    name: "n3".into(),
+                    was_member: true,
+                },
+            },
+        ),
         ("histories", Request::Histories),
         (
             "snapshot",

@@ -69,6 +69,7 @@ use crate::live::LiveState;
 use crate::meta::MetaStore;
 use crate::pubsub::PubSub;
 use core::Core;
+pub use diverged::Divergence;
 pub use erased::Deletions;
 pub use locations::{Crowding, Locations, crowding};
 use orama_mesh::{ClusterSecrets, Mesh};
@@ -402,7 +403,7 @@ impl Cluster {
     }
     /// The names of the members that have stopped, because this cluster lacks changes that they have acknowledged.
     #[boxed_future]
-    pub async fn diverged_members(&self, within: Duration) -> Vec<String> {
+    pub async fn divergence(&self, within: Duration) -> Divergence {
         diverged::gather(&self.core, within).await
     }
     /// Whether data that the metadata does not list must be kept, as after a recovery.

@@ -146,6 +146,25 @@ impl Cluster {
         set_state(core, request_id, member.id, state).await
     }
 
+    /// Fails if a point-in-time history reaches further back on this member than on any other that stays.
+    #[boxed_future]
+    pub async fn check_histories_without(&self, node: &str) -> Result<(), OperationError> {
+        let topology = confirmed(&self.core).await?;
+        let member = find(&topology, node)?;
+        let namespaces = histories::shortened_without(&self.core, &topology, member.id).await;
+        // `leave` has a better reason for the only member.
+        if namespaces.is_empty() || member.state == NodeState::Leaving || topology.nodes.len() == 1
+        {
+            return Ok(());
+        }
+        Err(OperationError::Rejected(format!(
+            "without {}, the point-in-time history of {} would become shorter. Wait until the other members have all of \
+             it, which takes the retention period at most, or repeat this with --accept-data-loss",
+            member.name,
+            namespaces.join(", ")
+        )))
+    }
+
     /// Moves all replicas off a member and removes it. Returns when that is done, or at the deadline, after which the
     /// removal continues in the background. `node` is an id or a name.
     ///

@@ -140,7 +140,13 @@ impl MembershipServer {
             (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
             (Request::Progress, Some(core)) => Ok(Response::Progress(progress::own(&core))),
             (Request::Diverged, Some(core)) => {
-                diverged::record(&core, from).await;
+                // It has its own task, because the caller exits.
+                let work = async move { diverged::record(&core, from).await };
+                tokio::spawn(work).await.map_err(|e| e.to_string())?;
+                Ok(Response::Done)
+            }
+            (Request::PeerDiverged { id, node }, Some(core)) => {
+                diverged::remember(&core, id, node).await;
                 Ok(Response::Done)
             }
             (Request::DivergedMembers, Some(core)) => {

@@ -187,7 +187,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         progress::gather(core, &initial_topology, within),
         damage::gather(core, &initial_topology, within),
         network_health::problems(core, &initial_topology, within),
-        diverged::gather(core, within)
+        async { diverged::gather(core, within).await.diverged }
     );
     let (best, surveys, silent) = groups;
     let topology = core.meta.topology();

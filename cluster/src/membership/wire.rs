@@ -11,6 +11,7 @@ use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::damage::DamageReport;
+use super::diverged::DivergedNode;
 use super::histories::HistoryStarts;
 use super::progress::ProgressReport;
 use super::starts::Start;
@@ -119,6 +120,8 @@ pub(super) enum Request {
     Diverged,
     /// Requests the names of the nodes that have announced that to this member.
     DivergedMembers,
+    /// Passes on another node's announcement that it has diverged.
+    PeerDiverged { id: NodeId, node: DivergedNode },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

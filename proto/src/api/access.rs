@@ -156,6 +156,9 @@ pub struct NamespaceList {
     /// With `?diverged=1`: the members that have acknowledged changes which this cluster lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diverged: Vec<String>,
+    /// With `?diverged=1`: the members that this node cannot reach, which may have diverged too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<String>,
 }
 
 /// The body of `POST /v1/auth/tokens`, which issues a JWT for an end user. It is meant for backends that authenticate

@@ -237,7 +237,8 @@ pub struct DrainRequest {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaveRequest {
-    /// Whether to remove an unreachable node that may have the only copy of some data.
+    /// Whether to remove a node that has the longest point-in-time history, or is unreachable and may have the only
+    /// copy of some data.
     #[serde(default)]
     pub accept_data_loss: bool,
 }

@@ -99,14 +99,14 @@ async fn growing_shortens_no_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leave_names_the_histories_that_it_shortens() {
+async fn a_leave_shortens_a_history_only_on_request() {
     let mut cluster = Cluster::founder(options()).await;
     outgrow_the_log(&cluster, &cluster.node(0).tenant("shop").await).await;
     cluster.add().await;
-    let output = cluster
-        .operator(1)
-        .run(&["cluster", "leave", "n1", "--force"])
-        .await
-        .expect_code(0);
+    let leave = ["cluster", "leave", "n1", "--force", "--accept-data-loss"];
+    let refused = cluster.operator(1).run(&leave[..4]).await;
+    let reason = "history of shop would become shorter";
+    assert!(refused.stderr.contains(reason), "{refused:?}");
+    let output = cluster.operator(1).run(&leave).await.expect_code(0);
     assert!(output.stderr.contains("history of shop"), "{output:?}");
 }

@@ -162,3 +162,18 @@ async fn diverged_metadata_is_detected() {
     }
     stop(nodes).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_divergence_that_reaches_one_member_is_passed_on() {
+    let (_sites, nodes) = start_three_nodes().await;
+    settled(&nodes[0], 3).await;
+    let request = crate::membership::wire::Request::Diverged;
+    let within = Duration::from_secs(60);
+    let report = nodes[2].core.call(nodes[1].node_id(), &request, within);
+    report.await.unwrap();
+    until("the other member knows it", || {
+        nodes[0].core.diverged.names() == [nodes[2].core.options.name.clone()]
+    })
+    .await;
+    stop(nodes).await;
+}

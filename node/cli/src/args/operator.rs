@@ -102,7 +102,8 @@ pub enum ClusterCommand {
         /// Skip the confirmation prompt
         #[arg(long, short = 'f', visible_alias = "yes")]
         force: bool,
-        /// Remove an unreachable node even if it may have the only copy of some data
+        /// Remove the node even if it has the longest point-in-time history, or is unreachable and may have the only copy
+        /// of some data
         #[arg(long)]
         accept_data_loss: bool,
     },

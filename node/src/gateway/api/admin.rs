@@ -17,13 +17,15 @@ impl Api {
         self.await_consistency(call).await?;
         let namespaces = self.platform.meta().namespaces();
         let topology = self.platform.meta().topology();
-        let diverged = if call.get(&DIVERGED)? {
-            self.platform.admin().diverged_members().await
+        let (diverged, unreachable) = if call.get(&DIVERGED)? {
+            let members = self.platform.admin().divergence().await;
+            (members.diverged, members.unreachable)
         } else {
-            Vec::new()
+            Default::default()
         };
         respond::ok(&NamespaceList {
             diverged,
+            unreachable,
             cluster_id: topology.cluster.as_ref().map(ToString::to_string),
             count: namespaces.len(),
             namespaces,

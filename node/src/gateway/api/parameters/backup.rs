@@ -30,5 +30,5 @@ pub(crate) const LOST_MODULES: Query<Integer> = query(
 pub(crate) const DIVERGED: Query<Flag> = query(
     "diverged",
     Flag,
-    "`1` also names the members that have diverged, whose changes a backup would lack.",
+    "`1` also names the members that have diverged or are unreachable, whose changes a backup may lack.",
 );
