@@ -44,7 +44,9 @@ declare module "orama:native" {
     /** A faster `JSON.stringify(value) ?? ""`. `fallback` serializes each part that is not plain JSON. */
     stringify(value: unknown, fallback: (part: unknown) => string | undefined): string;
     /** From engine/sql_results.c. Parses the JSON that an SQL host function has returned. */
-    parseEnvelope(bytes: Uint8Array): ReturnType<typeof JSON.parse>;
+    parseEnvelope(bytes: Uint8Array, toBytes?: (value: { blob: string }) => Uint8Array): ReturnType<typeof JSON.parse>;
+    /** Whether this JSON may have an integer beyond 2^53. */
+    hasLongInteger(bytes: Uint8Array): boolean;
     /** Replaces each row with `toObject(names, row)`. */
     toObjects(names: string[], rows: unknown[]): void;
     /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */

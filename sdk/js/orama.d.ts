@@ -1,6 +1,6 @@
 /**
  * The Orama SDK: the platform services that a function can use in addition to the Web APIs. Use them inside a handler.
- * They throw in top-level code, which runs once when the function is deployed.
+ * They throw in top-level code, which runs once when the function is deployed. An unknown option throws a TypeError.
  */
 declare module "orama" {
   /** The default export of a function. It can also be a plain function that takes and returns JSON. */
@@ -118,11 +118,11 @@ declare module "orama" {
 
   /**
    * Strings and bytes are sent unchanged. Anything else is serialized as JSON. A value that JSON would lose throws a
-   * TypeError: a Map, Set, promise, function, Blob, Response or NaN at any depth, and bytes or a BigInt in an object.
+   * TypeError: a Map, Set, promise, function, Blob, Response or NaN at any depth, and bytes in an object. A BigInt is
+   * written as its digits, and the SDK reads an integer that a number cannot hold as a BigInt.
    */
   export type Payload = unknown;
 
-  /** In a call that takes a `ttl` and gets none, an unknown option throws a TypeError. */
   export interface Lifetime {
     /** Time to live, in seconds. */
     ttl?: number;
@@ -166,7 +166,7 @@ declare module "orama" {
 
   /** Booleans are stored as 1 and 0, bytes as a BLOB, a Date in SQLite's format, and other objects as JSON. */
   export type Argument = string | number | bigint | boolean | null | object;
-  /** A row, by column name. A BLOB is returned as a base64 string. */
+  /** A row, by column name. A BLOB is a Uint8Array, and an integer beyond 2^53 a BigInt. */
   export type Row = Record<string, any>;
 
   export interface Statement {
@@ -179,8 +179,9 @@ declare module "orama" {
 
   export interface Result {
     rowsAffected: number;
+    /** Like a column, it is a BigInt if the table's rowids are beyond 2^53. */
     lastInsertId: number;
-    /** The rows of `RETURNING`, or of a query within a transaction. */
+    /** The rows of `RETURNING`, or of a query within a transaction. With `rowsCut`, reading them throws. */
     rows: Row[];
     /** Set if the rows did not fit into the function's memory. The write is still committed. */
     rowsCut?: true;
@@ -220,13 +221,13 @@ declare module "orama" {
     transaction(...statements: (Statement | Statement[] | string)[]): Promise<Result[]>;
     /** Runs several queries on one consistent snapshot, and returns the rows of each. */
     snapshot(...statements: (Statement | Statement[] | string)[]): Promise<Row[][]>;
-    /** Commits a transaction and publishes a message: both or neither. `{{seq}}` in it becomes a sequence number. */
+    /** Commits a transaction and publishes a message: both or neither. `seq` increases with each call. */
     execAndPublish(
       topic: string,
       message: Payload,
       ...statements: (Statement | Statement[] | string)[]
     ): Promise<{ results: Result[]; seq: number }>;
-    /** The same for an object, whose field `seq` is set. Its text is not changed, so it may come from users. */
+    /** The same for an object, whose field `seq` is set. */
     execAndPublishJson(
       topic: string,
       message: object,
@@ -288,7 +289,7 @@ declare module "orama" {
 
   /** The cache that all functions of the namespace share. */
   export const cache: {
-    /** Returns a value, or undefined if it is missing or empty, or if the cache is unavailable. */
+    /** Returns a value, or undefined if it is missing or empty. */
     get(key: string, as?: "text"): Promise<string | undefined>;
     get<T = any>(key: string, as: "json"): Promise<T | undefined>;
     get(key: string, as: "bytes"): Promise<Uint8Array<ArrayBuffer> | undefined>;
@@ -318,7 +319,11 @@ declare module "orama" {
      */
     url(cid: string, options?: Lifetime & { type?: string }): Promise<string>;
     size(cid: string): Promise<number | undefined>;
-    delete(cid: string): Promise<void>;
+    /**
+     * If the same bytes were stored more than once, it throws an error with the `code` "CONFLICT". With `shared`, it
+     * deletes the file for all who have stored it: pass that once no row refers to the file.
+     */
+    delete(cid: string, options?: { shared?: boolean }): Promise<void>;
   };
 
   /** Publishes a message to a topic's subscribers, and invokes the functions that have a trigger on the topic. */
@@ -359,7 +364,7 @@ declare module "orama" {
   export interface Step {
     /** The run's ID. */
     readonly id: string;
-    /** Runs the code at least once, and stores its result as JSON. */
+    /** Runs the code at least once, and stores its result as JSON. It fails for a result that JSON would lose. */
     do<T>(name: string, code: (attempt: StepAttempt) => T | Promise<T>): Promise<T>;
     do<T>(name: string, options: StepOptions, code: (attempt: StepAttempt) => T | Promise<T>): Promise<T>;
     /** Runs the statements atomically and exactly once. */
@@ -612,7 +617,10 @@ declare module "orama" {
     unregistered?: boolean;
   }
 
-  /** Sends a push notification to all of a user's devices. Throws if a delivery fails; others may have succeeded. */
+  /**
+   * Sends a push notification to all of a user's devices. Throws if a delivery fails; others may have succeeded.
+   * Without a push service, the error has the `code` "NOT_CONFIGURED".
+   */
   export function push(user: string, notification: Notification): Promise<Delivery[]>;
 
   /** Returns the ID of the WebSocket client whose frame is being handled. */

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use orama_cluster::files::Verification;
 use orama_proto::api::storage::FileUrlRequest;
-use orama_proto::host_error::HostError;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::kv_and_r2::host::start as object_start;
@@ -33,7 +34,10 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     // A [public URL](../guides/file-storage.md) for a file, without the host. `kind` is its content type; if empty, it
     // is inferred from the file name. 0 seconds means no expiry.
     import!([waits, last_error: go rust js] bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
-    // Deletes a file. 1 if the file no longer exists.
+    // Like `storage_delete`, but it fails with `CONFLICT` if several uploads have stored the file.
+    import!([waits, last_error: go rust js] async storage_delete_unshared(cid: Slice) -> u32 = delete_unshared(files))
+        .since(Release::V0_4),
+    // Deletes a file for all who have stored it. 1 if the file no longer exists.
     import!([waits, last_error: go rust js] async storage_delete(cid: Slice) -> u32 = delete(files)),
     // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation, or
     // [stores a file from a stream](#streaming-a-file).
@@ -134,6 +138,20 @@ async fn delete(mut caller: Caller<'_, Guest>, files: Store, cid: Slice) -> Host
     Ok(or_fail(&mut caller, "storage_delete", result).map_or(0, |()| 1))
 }
 
+async fn delete_unshared(
+    mut caller: Caller<'_, Guest>,
+    files: Store,
+    cid: Slice,
+) -> HostResult<u32> {
+    let function = "storage_delete_unshared";
+    let cid = name(&mut caller, function, cid);
+    let (Some(cid), Some(context)) = (cid, require_context(&mut caller)) else {
+        return Ok(0);
+    };
+    let result = slices::wait(&mut caller, Box::pin(files.delete_unshared(&context, &cid))).await;
+    Ok(or_fail(&mut caller, function, result).map_or(0, |()| 1))
+}
+
 fn parse_range(from: i64, length: i64) -> Result<(u64, u64), HostError> {
     match (u64::try_from(from), u64::try_from(length)) {
         (Ok(from), Ok(length)) => Ok((from, length)),
@@ -227,6 +245,18 @@ impl Storage {
         let removed = self.remove(caller(context), cid).await;
         removed.map(drop).map_err(HostError::from)
     }
+
+    async fn delete_unshared(&self, context: &CallerContext, cid: &str) -> Result<(), HostError> {
+        if self.remove_unshared(caller(context), cid).await? {
+            return Ok(());
+        }
+        Err(HostError::new(
+            HostErrorCode::Conflict,
+            "these bytes were stored more than once, and another upload may still need them, so nothing was deleted. \
+             Once no row refers to the file, delete it as shared: `{ shared: true }`, StorageDeleteShared or \
+             storage_delete_shared",
+        ))
+    }
 }
 
 /// Serves the calls that the SDKs forward from native tests.
@@ -258,6 +288,10 @@ pub(crate) async fn call_natively(files: &Storage, call: NativeCall<'_>) -> Nati
                 .await
                 .map(native::bytes)
         }
+        ("storage_delete_unshared", [cid], []) => files
+            .delete_unshared(context, native::text(cid)?)
+            .await
+            .map(native::success),
         ("storage_delete", [cid], []) => files
             .delete_file(context, native::text(cid)?)
             .await

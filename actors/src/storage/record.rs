@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use orama_proto::file::FileId;
 use orama_proto::limits::{FILE_UNPINNED_HOURS, FILES_LISTED, OBJECT_BACKUP_MAX_SECS};
 use orama_proto::sql::{DatabaseId, OpDone, ReadOptions, SqlCode, SqlOp, SqlValue};
+use orama_proto::topology::Release;
 use orama_proto::{NodeId, RequestId, Timestamp};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -17,13 +18,20 @@ use crate::database::tables::{Headroom, committed, params, platform_op, platform
 /// The timeout of each request to the database.
 pub(super) const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The insert itself checks the quota, so that concurrent uploads cannot exceed it together.
+/// The `ends` of a pinned file that several uploads have stored. It is no count, because nothing tells a repeated delete
+/// from that of another user.
+const SHARED: u64 = i64::MAX as u64 - 1;
+/// The same, if the uploads had different names.
+const SHARED_UNDER_NAMES: u64 = SHARED + 1;
+
+/// The insert itself checks the quota, so that concurrent uploads cannot exceed it together. ?8 is [`SHARED`], or NULL.
 const PUT: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \
     SELECT ?1, ?2, ?3, ?4, ?5, ?6 \
     WHERE EXISTS (SELECT 1 FROM _orama_files WHERE cid = ?1) \
     OR (SELECT bytes FROM _orama_files_total) + ?3 <= ?7 \
     ON CONFLICT (cid) DO UPDATE SET name = excluded.name, holders = excluded.holders, \
-    ends = CASE WHEN ends IS NULL THEN NULL ELSE excluded.ends END";
+    ends = CASE WHEN ends IS NULL OR ends >= ?8 OR excluded.ends IS NULL \
+    THEN max(ifnull(ends, 0), ?8 + (name <> excluded.name)) ELSE excluded.ends END";
 /// A restored database already has the file's name and dates.
 const RESTORE: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \
     VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT (cid) DO UPDATE SET holders = excluded.holders";
@@ -37,8 +45,12 @@ const LIST: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files
 const LIST_BY_NAME: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
     WHERE substr(name, 1, length(?1)) = ?1 AND (name, cid) > (?2, ?3) AND (ends IS NULL OR ends > ?4) \
     AND name <> char(1) ORDER BY name, cid LIMIT ?5";
-const PIN: &str = "UPDATE _orama_files SET ends = NULL, name = coalesce(?2, name) WHERE cid = ?1";
+/// A second pin may be for another upload.
+const PIN: &str = "UPDATE _orama_files SET name = coalesce(?2, name), \
+    ends = CASE WHEN ends IS NULL OR ends >= ?3 THEN max(ifnull(ends, 0), ?3 + (name <> coalesce(?2, name))) END \
+    WHERE cid = ?1";
 const REMOVE: &str = "DELETE FROM _orama_files WHERE cid = ?1";
+const REMOVE_UNSHARED: &str = "DELETE FROM _orama_files WHERE cid = ?1 AND ifnull(ends, 0) < ?2";
 
 /// The record of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -66,7 +78,11 @@ impl FileRecord {
 
     /// The statement that records the file, unless all files would then exceed `limit`.
     pub(super) fn insert_op(&self, limit: u64) -> SqlOp {
-        platform_op(PUT, [self.columns(), params![limit]].concat())
+        self.put_op(limit, None)
+    }
+
+    fn put_op(&self, limit: u64, shared: Option<u64>) -> SqlOp {
+        platform_op(PUT, [self.columns(), params![limit, shared]].concat())
     }
 
     /// The statement that records the file during a restore.
@@ -95,11 +111,22 @@ impl FileRecord {
 
     /// When the file expires, or `None` if it is pinned.
     pub fn expires_at(&self) -> Option<Timestamp> {
-        self.ends.map(Timestamp)
+        self.ends.filter(|ends| *ends < SHARED).map(Timestamp)
+    }
+
+    /// Whether its name is that of only one of its uploads.
+    pub fn has_several_names(&self) -> bool {
+        self.ends == Some(SHARED_UNDER_NAMES)
     }
 }
 
 impl Inner {
+    /// `None` until the upgrade has ended, because earlier releases would let a shared file expire.
+    fn shared_mark(&self) -> Option<u64> {
+        let is_upgraded = self.cluster.topology().all_nodes_support(Release::V0_4);
+        is_upgraded.then_some(SHARED)
+    }
+
     pub(super) async fn database(&self, caller: SqlCaller<'_>) -> Result<DatabaseId, StorageError> {
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         let found = self.sql.database(caller.namespace, deadline).await;
@@ -179,7 +206,8 @@ impl Inner {
         record: &FileRecord,
     ) -> Result<(), StorageError> {
         let limit = self.quota(caller.namespace);
-        let results = self.change(caller, vec![record.insert_op(limit)]).await?;
+        let put = record.put_op(limit, self.shared_mark());
+        let results = self.change(caller, vec![put]).await?;
         match results.first().map_or(0, |op| op.rows_affected) {
             0 => Err(StorageError::Quota { limit }),
             _ => Ok(()),
@@ -226,7 +254,7 @@ impl Storage {
     ) -> Result<FileRecord, StorageError> {
         name.map_or(Ok(()), check_name)?;
         self.status(caller, cid).await?;
-        let args = params![cid, name];
+        let args = params![cid, name, self.0.shared_mark()];
         self.0.change(caller, vec![platform_op(PIN, args)]).await?;
         self.status(caller, cid).await
     }
@@ -241,6 +269,25 @@ impl Storage {
         let ops = vec![platform_op(REMOVE, params![cid])];
         let results = self.0.change(caller, ops).await?;
         Ok(results.first().is_some_and(|op| op.rows_affected > 0))
+    }
+
+    /// Like [`Self::remove`], but it keeps a file that several uploads have stored. Returns whether the file is gone.
+    pub(super) async fn remove_unshared(
+        &self,
+        caller: SqlCaller<'_>,
+        cid: &str,
+    ) -> Result<bool, StorageError> {
+        let find = async || match self.status(caller, cid).await {
+            Err(StorageError::NotFound(_)) => Ok(None),
+            found => found.map(Some),
+        };
+        if find().await?.is_none() {
+            return Ok(true);
+        }
+        let ops = vec![platform_op(REMOVE_UNSHARED, params![cid, SHARED])];
+        let results = self.0.change(caller, ops).await?;
+        let is_removed = results.first().is_some_and(|op| op.rows_affected > 0);
+        Ok(is_removed || find().await?.is_none_or(|it| it.ends < Some(SHARED)))
     }
 }
 

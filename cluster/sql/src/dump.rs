@@ -22,8 +22,8 @@ use self::chunks::ChunkTable;
 pub use self::lines::{SqlLines, SqlStatement, SqlTooLong};
 pub use self::literals::with_arguments;
 use self::schema::{Schema, Table};
-pub use self::search::is_search_table;
-pub(super) use self::search::{external_content, inserts_document};
+pub(super) use self::search::inserts_document;
+pub use self::search::{external_content, is_search_table};
 pub use self::split::{
     KeyPragma, SqlSpan, builds_index, first_word, split_sql, sql_statements, turns_foreign_keys_off,
 };

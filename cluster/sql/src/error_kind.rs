@@ -7,6 +7,8 @@ use crate::{authorizer, reader};
 
 /// The start of a migration's error, before the name of the table.
 pub(crate) const CASCADING_DROP: &str = "DROP TABLE would delete or change rows of another table";
+/// The same for any other statement.
+pub(crate) const CASCADE: &str = "a foreign key would delete or change rows of another table";
 /// The start of a migration's error, before the names of the triggers.
 pub(crate) const LOST_TRIGGERS: &str = "the migration would lose triggers";
 
@@ -29,6 +31,8 @@ pub enum SqlErrorKind<'a> {
     WriteInQuery,
     /// A migration's `DROP TABLE` reaches another table through a foreign key.
     CascadingDrop,
+    /// A migration that rejects cascades has caused one.
+    Cascade,
     /// A migration rebuilds a table without its triggers. From its second line on, the message has their statements.
     LostTriggers,
 }
@@ -45,6 +49,7 @@ impl<'a> SqlErrorKind<'a> {
             // A hint may follow, which names the call to use instead.
             (authorizer::CHANGES | reader::CHANGES, _) => Some(Self::WriteInQuery),
             (CASCADING_DROP, _) => Some(Self::CascadingDrop),
+            (CASCADE, _) => Some(Self::Cascade),
             (LOST_TRIGGERS, _) => Some(Self::LostTriggers),
             _ if head.starts_with("error in ") => Some(Self::BrokenDependent),
             _ if is_duplicate && head.starts_with("table ") => Some(Self::TableExists),

@@ -80,7 +80,7 @@ pub(super) fn collect(
     caps: Caps,
 ) -> rusqlite::Result<Rows> {
     let names = |statement: &Statement<'_>| match format {
-        RowFormat::Objects => unique_column_names(statement),
+        RowFormat::Objects | RowFormat::TypedObjects => unique_column_names(statement),
         RowFormat::Arrays => column_names(statement),
         RowFormat::TypedArrays => column_names_with_types(statement),
     };

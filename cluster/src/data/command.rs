@@ -40,6 +40,7 @@ const RULES: [SqlRules; SqlRules::NEWEST as usize + 1] = [
     SqlRules::Migrations,
     SqlRules::KeptCounters,
     SqlRules::DeclaredTypes,
+    SqlRules::Cascades,
 ];
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;

@@ -30,6 +30,11 @@ func pushOnce(event, user string, message chat.Message) error {
 		return nil
 	}
 	deliveries, err := fn.Push(user, fn.Notification{Title: message.Sender, Body: message.Text})
+	// The messenger also works without a push service.
+	var failure *fn.Error
+	if errors.As(err, &failure) && failure.Code == "NOT_CONFIGURED" {
+		return nil
+	}
 	if err != nil && !slices.ContainsFunc(deliveries, func(it fn.Delivery) bool { return it.Success }) {
 		return err
 	}

@@ -61,7 +61,7 @@ async function setPicture(owner: string, id: string, picture: Blob) {
 
 /** Deletes a picture unless another item uses it: identical uploads share one file. */
 async function forgetPicture(cid: string | null) {
-  if (cid && !(await db.first`SELECT 1 FROM items WHERE picture = ${cid}`)) await storage.delete(cid);
+  if (cid && !(await db.first`SELECT 1 FROM items WHERE picture = ${cid}`)) await storage.delete(cid, { shared: true });
 }
 
 async function share(me: string, body: { email?: unknown } | null) {

@@ -160,6 +160,9 @@ pub struct MigrationOptions {
     /// Whether a table or view that outlives the transaction may lose a trigger without a `DROP TRIGGER`. The default
     /// is false.
     pub allow_trigger_loss: Option<bool>,
+    /// Whether the transaction fails if any statement runs a foreign key's action on another table, unless data loss is
+    /// allowed. The default is false.
+    pub reject_cascades: Option<bool>,
 }
 
 /// One statement of a transaction.

@@ -6,6 +6,7 @@ use super::{OpKind, SqlOp, SqlRules};
 // Stored entries contain these texts in this order, so they never change.
 const MIGRATION: &str = "\u{2}migration";
 const MIGRATION_WITH_DATA_LOSS: &str = "\u{2}migration allow-data-loss";
+const NO_CASCADES: &str = "\u{2}no-cascades";
 const KEEP_TRIGGERS: &str = "\u{2}keep-triggers";
 const KEEP_COUNTERS: &str = "\u{2}keep-counters";
 const DEFER_COUNTERS: &str = "\u{2}defer-counters";
@@ -23,6 +24,8 @@ pub struct MigrationChecks {
     pub allows_data_loss: bool,
     /// Whether such a table may lose a trigger that no `DROP TRIGGER` names.
     pub allows_trigger_loss: bool,
+    /// Whether the first rule also holds for the actions of foreign keys in other statements.
+    pub rejects_cascades: bool,
 }
 
 /// What becomes of an `AUTOINCREMENT` counter that a transaction lowers, or drops with its table.
@@ -47,6 +50,10 @@ impl SchemaChecks {
                 MIGRATION
             }
         });
+        let cascades = self
+            .migration
+            .filter(|checks| checks.rejects_cascades)
+            .map(|_| NO_CASCADES);
         let triggers = self
             .migration
             .filter(|checks| !checks.allows_trigger_loss)
@@ -55,7 +62,7 @@ impl SchemaChecks {
             Counters::Keep => KEEP_COUNTERS,
             Counters::Defer => DEFER_COUNTERS,
         });
-        [migration, triggers, counters]
+        [migration, cascades, triggers, counters]
             .into_iter()
             .flatten()
             .map(|text| SqlOp {
@@ -80,11 +87,13 @@ impl SchemaChecks {
             take(DEFER_COUNTERS, SqlRules::KeptCounters).then_some(Counters::Defer)
         };
         let allows_trigger_loss = !take(KEEP_TRIGGERS, SqlRules::KeptCounters);
+        let rejects_cascades = take(NO_CASCADES, SqlRules::Cascades);
         let allows_data_loss = take(MIGRATION_WITH_DATA_LOSS, SqlRules::Migrations);
         let is_migration = allows_data_loss || take(MIGRATION, SqlRules::Migrations);
         let migration = is_migration.then_some(MigrationChecks {
             allows_data_loss,
             allows_trigger_loss,
+            rejects_cascades,
         });
         (
             Self {
@@ -108,6 +117,7 @@ mod tests {
                 Some(MigrationChecks {
                     allows_data_loss,
                     allows_trigger_loss,
+                    rejects_cascades: false,
                 })
             }));
         }

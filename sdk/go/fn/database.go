@@ -3,7 +3,10 @@ package fn
 import (
 	"errors"
 	"fmt"
+	"reflect"
+	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // ErrNoRows is returned when a query for a single row finds none. With errors.Is, it also matches sql.ErrNoRows.
@@ -37,41 +40,36 @@ type Result struct {
 //
 // Column names match regardless of case and underscores: user_id goes into UserID. Columns without a field are
 // ignored. NULL becomes the zero value, or nil for a pointer. Text is parsed into a time.Time if it is in an SQLite
-// time format, and into a struct, map or slice if it is JSON; a []byte receives a BLOB. Types that implement
-// sql.Scanner, such as sql.NullString, are supported. Maps must be map[string]any, and hold int64, float64, string
-// and nil.
+// time format, and into a struct, map or slice if it is JSON. A []byte or a string receives the bytes of a text or a
+// BLOB. Types that implement sql.Scanner, such as sql.NullString, are supported. Maps must be map[string]any, and hold
+// int64, float64, string, []byte and nil.
 func (Database) Query(rows any, sql string, args ...any) error {
-	encodedArgs, err := arguments(args)
-	if err != nil {
-		return invalid("query", err)
-	}
-	if needsArrays(rows) {
-		return queryArrays(rows, sql, encodedArgs)
-	}
-	query, queryLen := text(sql)
-	list, listLen := text(encodedArgs)
-	response, err := sqlResult("query", lockHost(), dbQueryV2(query, queryLen, list, listLen))
+	const call = "query"
+	ops, err := oneOperation(call, sql, args, "")
 	if err != nil {
 		return err
 	}
-	return response.into(rows)
+	result, err := onlyResult(call, lockHost(), dbQueryBatch(text(ops)))
+	if err != nil {
+		return err
+	}
+	return result.into(rows)
 }
 
 // Exec runs a write statement, such as INSERT, UPDATE, DELETE or CREATE TABLE. An argument is nil, a bool, a
 // number, a string, a []byte, a time.Time, a pointer to any of these, or a driver.Valuer such as sql.NullString.
 // Structs, maps and other slices are stored as JSON.
 func (Database) Exec(sql string, args ...any) (Result, error) {
-	encodedArgs, err := arguments(args)
-	if err != nil {
-		return Result{}, invalid("exec", err)
-	}
-	statement, statementLen := text(sql)
-	list, listLen := text(encodedArgs)
-	response, err := sqlResult("exec", lockHost(), dbExecuteV2(statement, statementLen, list, listLen))
+	const call = "exec"
+	ops, err := oneOperation(call, sql, args, writes)
 	if err != nil {
 		return Result{}, err
 	}
-	return response.result(), nil
+	result, err := onlyResult(call, lockHost(), dbTransaction(text(ops)))
+	if err != nil {
+		return Result{}, err
+	}
+	return result.result(), nil
 }
 
 // Statement is an SQL statement with its arguments, as part of a batch.
@@ -100,7 +98,7 @@ func (s Statement) Into(rows any) Statement {
 //		fn.SQL("SELECT cents FROM accounts WHERE id = ?", from).Into(&left),
 //	)
 func (Database) Transaction(statements ...Statement) ([]Result, error) {
-	ops, err := operations("transaction", statements, nil)
+	ops, err := operations("transaction", statements, writes, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -121,9 +119,8 @@ type Freshness struct {
 	Strict bool
 }
 
-// options encodes f for the options parameter of operations. The result is never nil, because nil marks a write.
-func (f Freshness) options() []byte {
-	options := []byte{}
+// options encodes f for the options parameter of operations.
+func (f Freshness) options() (options []byte) {
 	if f.Consistency != "" {
 		options = appendQuoted(append(options, `,"consistency":`...), f.Consistency)
 	}
@@ -141,7 +138,7 @@ func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
 	if freshness.MaxAge < 0 {
 		return invalidArgument("snapshot", "MaxAge must not be negative")
 	}
-	ops, err := operations("snapshot", queries, freshness.options())
+	ops, err := operations("snapshot", queries, "", freshness.options())
 	if err != nil {
 		return err
 	}
@@ -220,19 +217,44 @@ func sqlResult(call string, lock hostLock, packed uint64) (*reply, error) {
 	return envelope(call, response)
 }
 
-func envelope(call string, response []byte) (*reply, error) {
+// onlyResult is like sqlResult for a request with one statement.
+func onlyResult(call string, lock hostLock, packed uint64) (*reply, error) {
+	response, err := requiredBytes(call, lock, packed)
+	if err != nil {
+		return nil, err
+	}
+	out, err := parseReply(call, response)
+	switch {
+	case err != nil:
+		return nil, err
+	case out.Error != "":
+		return nil, out.asError(call)
+	case len(out.Results) != 1:
+		return nil, &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: not one result"}
+	case out.Results[0].Error != "":
+		return nil, out.Results[0].asError(call)
+	}
+	return &out.Results[0], nil
+}
+
+func parseReply(call string, response []byte) (*reply, error) {
 	var out reply
 	in := jsonReader{data: response}
 	if out.read(&in); in.broken {
 		return nil, &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: not the expected JSON"}
 	}
-	if out.Error != "" {
-		if out.FailedIndex != nil {
-			call = fmt.Sprintf("%s, statement %d", call, *out.FailedIndex+1)
-		}
-		return nil, out.asError(call)
-	}
 	return &out, nil
+}
+
+func envelope(call string, response []byte) (*reply, error) {
+	out, err := parseReply(call, response)
+	if err != nil || out.Error == "" {
+		return out, err
+	}
+	if out.FailedIndex != nil {
+		call = fmt.Sprintf("%s, statement %d", call, *out.FailedIndex+1)
+	}
+	return nil, out.asError(call)
 }
 
 func (r *reply) asError(call string) error {
@@ -246,9 +268,6 @@ func (r *reply) result() Result {
 func (r *reply) into(rows any) error {
 	if r.RowsCut {
 		return errors.New("the result exceeds the size limit")
-	}
-	if r.Columns != nil {
-		return fill(rows, asObjects(r.Columns, r.Rows))
 	}
 	return fill(rows, r.Rows)
 }
@@ -278,31 +297,74 @@ func (r *reply) committed(statements []Statement) ([]Result, error) {
 	return results, nil
 }
 
-// operations encodes a request with several statements. options, for queries only, holds comma-prefixed JSON members.
-func operations(call string, statements []Statement, options []byte) (_ string, err error) {
-	out := append(make([]byte, 0, 128*len(statements)), `{"ops":[`...)
+const (
+	requestStart = `{"exact_ops":[`
+	// writes is the kind of a statement that may both read and write.
+	writes = `,"kind":"exec"`
+)
+
+// oneOperation encodes a request with one statement.
+func oneOperation(call, sql string, args []any, kind string) (string, error) {
+	out, err := appendOperation(append(make([]byte, 0, 96+len(sql)), requestStart...), sql, args, kind)
+	if err != nil {
+		return "", invalid(call, err)
+	}
+	return view(append(out, "]}"...)), nil
+}
+
+// operations encodes a request with several statements. options holds comma-prefixed JSON members.
+func operations(call string, statements []Statement, kind string, options []byte) (_ string, err error) {
+	out := append(make([]byte, 0, 128*len(statements)), requestStart...)
 	for i, statement := range statements {
-		if err := checkTexts(call, statement.sql); err != nil {
-			return "", err
+		if out, err = appendOperation(appendComma(out), statement.sql, statement.args, kind); err != nil {
+			return "", invalid(fmt.Sprintf("%s, statement %d", call, i+1), err)
 		}
-		out = appendQuoted(append(appendComma(out), `{"sql":`...), statement.sql)
-		if options == nil {
-			// The kind "exec" allows both reads and writes.
-			out = append(out, `,"kind":"exec"`...)
-		}
-		if len(statement.args) > 0 {
-			if out, err = appendArguments(append(out, `,"args":`...), statement.args); err != nil {
-				return "", invalid(fmt.Sprintf("%s, statement %d", call, i+1), err)
-			}
-		}
-		out = append(out, '}')
 	}
 	out = append(append(out, ']'), options...)
-	for _, statement := range statements {
-		if needsArrays(statement.rows) {
-			out = append(out, `,"arrays":true`...)
-			break
+	return view(append(out, '}')), nil
+}
+
+// appendOperation encodes a statement. members holds comma-prefixed JSON members.
+func appendOperation(out []byte, sql string, args []any, members string) (_ []byte, err error) {
+	if !utf8.ValidString(sql) {
+		return nil, errors.New("the statement is not UTF-8")
+	}
+	out = append(appendQuoted(append(out, `{"sql":`...), sql), members...)
+	if len(args) > 0 {
+		out = append(out, `,"args":`...)
+		start := len(out)
+		if out, err = appendArguments(out, args); err != nil {
+			return nil, err
+		}
+		// A map or a struct that is meant for `:name` would be bound to it whole, as JSON.
+		if len(args) == 1 && strings.HasPrefix(view(out[start:]), `["{`) && isComposite(args[0]) && hasNamedParameter(sql) {
+			return nil, errNamedArguments
 		}
 	}
-	return view(append(out, '}')), nil
+	return append(out, '}'), nil
+}
+
+func isComposite(arg any) bool {
+	kind := reflect.Indirect(reflect.ValueOf(arg)).Kind()
+	return kind == reflect.Map || kind == reflect.Struct
+}
+
+func hasNamedParameter(sql string) bool {
+	isLetter := func(c byte) bool { return c == '_' || c|0x20 >= 'a' && c|0x20 <= 'z' }
+	quotes := [...][2]string{{"'", "'"}, {`"`, `"`}, {"`", "`"}, {"[", "]"}, {"--", "\n"}, {"/*", "*/"}}
+next:
+	for inName := false; len(sql) > 1; {
+		for _, quote := range quotes {
+			if rest, isQuoted := strings.CutPrefix(sql, quote[0]); isQuoted {
+				_, sql, _ = strings.Cut(rest, quote[1])
+				inName = false
+				continue next
+			}
+		}
+		if !inName && strings.Contains(":@$", sql[:1]) && isLetter(sql[1]) {
+			return true
+		}
+		inName, sql = isLetter(sql[0]), sql[1:]
+	}
+	return false
 }

@@ -34,16 +34,8 @@ func checkPassword(password unsafe.Pointer, passwordLen uint32, hash unsafe.Poin
 	return uint32(onNode("check_password", at(password, passwordLen), at(hash, hashLen)).Number)
 }
 
-func dbExecuteV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen uint32) uint64 {
-	return onNode("db_execute_v2", at(sql, sqlLen), at(args, argsLen)).kept()
-}
-
 func dbQueryBatch(ops unsafe.Pointer, opsLen uint32) uint64 {
 	return onNode("db_query_batch", at(ops, opsLen)).kept()
-}
-
-func dbQueryV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen uint32) uint64 {
-	return onNode("db_query_v2", at(sql, sqlLen), at(args, argsLen)).kept()
 }
 
 func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64 {
@@ -268,6 +260,10 @@ func setHTTPResponse(status uint32, headers unsafe.Pointer, headersLen uint32, b
 
 func storageDelete(cid unsafe.Pointer, cidLen uint32) uint32 {
 	return uint32(onNode("storage_delete", at(cid, cidLen)).Number)
+}
+
+func storageDeleteUnshared(cid unsafe.Pointer, cidLen uint32) uint32 {
+	return uint32(onNode("storage_delete_unshared", at(cid, cidLen)).Number)
 }
 
 func storageGet(cid unsafe.Pointer, cidLen uint32, from int64, length int64) uint64 {

@@ -25,14 +25,8 @@ func checkEvent()
 //go:wasmimport env check_password
 func checkPassword(password unsafe.Pointer, passwordLen uint32, hash unsafe.Pointer, hashLen uint32) uint32
 
-//go:wasmimport env db_execute_v2
-func dbExecuteV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen uint32) uint64
-
 //go:wasmimport env db_query_batch
 func dbQueryBatch(ops unsafe.Pointer, opsLen uint32) uint64
-
-//go:wasmimport env db_query_v2
-func dbQueryV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen uint32) uint64
 
 //go:wasmimport env db_transaction
 func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64
@@ -210,6 +204,9 @@ func setHTTPResponse(status uint32, headers unsafe.Pointer, headersLen uint32, b
 
 //go:wasmimport env storage_delete
 func storageDelete(cid unsafe.Pointer, cidLen uint32) uint32
+
+//go:wasmimport env storage_delete_unshared
+func storageDeleteUnshared(cid unsafe.Pointer, cidLen uint32) uint32
 
 //go:wasmimport env storage_get
 func storageGet(cid unsafe.Pointer, cidLen uint32, from int64, length int64) uint64

@@ -127,13 +127,13 @@ func TestValuesAreWrittenAsByEncodingJSON(t *testing.T) {
 		assertSameJSON(list, headers)
 
 		sql, arg := s.text(), s.text()
-		ops, _ := operations("", []Statement{SQL(sql, arg, n), SQL(arg)}, nil)
-		assertSameJSON([]byte(ops), object{"ops": []object{
+		ops, _ := operations("", []Statement{SQL(sql, arg, n), SQL(arg)}, writes, nil)
+		assertSameJSON([]byte(ops), object{"exact_ops": []object{
 			{"kind": "exec", "sql": sql, "args": []any{arg, n}}, {"kind": "exec", "sql": arg},
 		}})
-		ops, _ = operations("", []Statement{SQL(sql)}, Freshness{}.options())
-		assertSameJSON([]byte(ops), object{"ops": []object{{"sql": sql}}})
+		ops, _ = operations("", []Statement{SQL(sql)}, "", Freshness{}.options())
+		assertSameJSON([]byte(ops), object{"exact_ops": []object{{"sql": sql}}})
 	}
-	ops, _ := operations("", nil, Freshness{"none", time.Second, true}.options())
-	assertSameJSON([]byte(ops), object{"ops": []any{}, "consistency": "none", "freshness": "1s", "freshness_strict": true})
+	ops, _ := operations("", nil, "", Freshness{"none", time.Second, true}.options())
+	assertSameJSON([]byte(ops), object{"exact_ops": []any{}, "consistency": "none", "freshness": "1s", "freshness_strict": true})
 }

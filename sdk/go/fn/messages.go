@@ -136,22 +136,24 @@ func PublishBatch(messages ...Message) error {
 // Committed is the result of ExecAndPublish.
 type Committed struct {
 	Results []Result
-	// Seq is the sequence number that replaced {{seq}} in the message. It increases with each call.
+	// Seq is a number that increases with each call.
 	Seq int64
 }
 
-// ExecAndPublish runs the statements like Transaction and publishes a message atomically with the commit. In the
-// message, {{seq}} is replaced with an increasing sequence number. For users' text, use ExecAndPublishJSON.
+// ExecAndPublish runs the statements like Transaction and publishes a message atomically with the commit.
 //
-//	fn.ExecAndPublish("orders", `{"order":7,"seq":{{seq}}}`,
-//		fn.SQL("INSERT INTO orders (id) VALUES (?)", 7))
+//	fn.ExecAndPublish("orders", "7", fn.SQL("INSERT INTO orders (id) VALUES (?)", 7))
 func ExecAndPublish(topic string, message any, statements ...Statement) (Committed, error) {
-	const call = "exec and publish"
 	data, err := encoded(message)
 	if err != nil {
-		return Committed{}, invalid(call, err)
+		return Committed{}, invalid("exec and publish", err)
 	}
-	ops, err := operations(call, statements, nil)
+	return commitAndPublish(topic, data, statements, []byte(`,"literal":true`))
+}
+
+func commitAndPublish(topic string, data []byte, statements []Statement, options []byte) (Committed, error) {
+	const call = "exec and publish"
+	ops, err := operations(call, statements, writes, options)
 	if err != nil {
 		return Committed{}, err
 	}
@@ -169,8 +171,7 @@ func ExecAndPublish(topic string, message any, statements ...Statement) (Committ
 	return Committed{Results: results, Seq: response.Seq}, err
 }
 
-// ExecAndPublishJSON is like ExecAndPublish for a struct or a map. It sets the field "seq" to the sequence number, and
-// changes no text.
+// ExecAndPublishJSON is like ExecAndPublish for a struct or a map. It sets the field "seq" to the sequence number.
 func ExecAndPublishJSON(topic string, message any, statements ...Statement) (Committed, error) {
 	const call = "exec and publish"
 	data, err := encodeJSON(message)
@@ -185,7 +186,7 @@ func ExecAndPublishJSON(topic string, message any, statements ...Statement) (Com
 	if data, err = json.Marshal(fields); err != nil {
 		return Committed{}, invalid(call, err)
 	}
-	// In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
+	// The node replaces each {{seq}}. In JSON, one can only be part of a string, where an escape has the same meaning.
 	data = bytes.ReplaceAll(data[:len(data)-1], []byte("{{seq}}"), []byte(`{\u007bseq}}`))
-	return ExecAndPublish(topic, append(appendComma(data), `"seq":{{seq}}}`...), statements...)
+	return commitAndPublish(topic, append(appendComma(data), `"seq":{{seq}}}`...), statements, nil)
 }

@@ -240,14 +240,9 @@ func (o *Object) DeleteAlarm() {
 func (o *Object) CommitWith(statements ...Statement) (err error) {
 	list := []byte{'['}
 	for _, statement := range statements {
-		if err := checkTexts("commit with", statement.sql); err != nil {
-			return err
-		}
-		list = appendQuoted(append(appendComma(list), `{"sql":`...), statement.sql)
-		if list, err = appendArguments(append(list, `,"args":`...), statement.args); err != nil {
+		if list, err = appendOperation(appendComma(list), statement.sql, statement.args, `,"exact":true`); err != nil {
 			return invalid("commit with", err)
 		}
-		list = append(list, '}')
 	}
 	return commitWith(0, append(list, ']'))
 }

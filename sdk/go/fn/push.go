@@ -40,8 +40,8 @@ type Delivery struct {
 	Unregistered bool `json:"unregistered"`
 }
 
-// Push sends a notification to all devices of a user. It returns no deliveries if the user has no devices or no
-// push service is configured. An error means that a device was not reached; others may have been.
+// Push sends a notification to all devices of a user. It returns no deliveries if the user has no devices. Without a
+// push service, the error has the code NOT_CONFIGURED. Otherwise a device was not reached; others may have been.
 func Push(userID string, notification Notification) ([]Delivery, error) {
 	message, err := encodeJSON(notification)
 	if err != nil {
@@ -66,6 +66,9 @@ func parseDeliveries(lock hostLock, response []byte) ([]Delivery, error) {
 	}
 	if err := json.Unmarshal(response, &report); err != nil {
 		return nil, &Error{Call: "push", Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
+	}
+	if report.OK && report.Error != "" {
+		return nil, &Error{Call: "push", Code: "NOT_CONFIGURED", Message: report.Error}
 	}
 	if report.OK {
 		return report.Results, nil

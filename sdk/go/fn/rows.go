@@ -1,6 +1,7 @@
 package fn
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,9 +51,8 @@ func fill(into any, rows []byte) error {
 type layout struct {
 	rowType reflect.Type
 	// record is true for a struct whose fields are columns, and for a pointer to one.
-	record     bool
-	hasScanner bool
-	columns    []column
+	record  bool
+	columns []column
 }
 
 type column struct {
@@ -73,7 +73,6 @@ func layoutOf(t reflect.Type) *layout {
 		return cached.(*layout)
 	}
 	found := &layout{rowType: t, record: isRecord(t) || t.Kind() == reflect.Ptr && isRecord(t.Elem())}
-	found.hasScanner = containsScanner(t, map[reflect.Type]bool{})
 	layouts.Store(t, found)
 	return found
 }
@@ -125,6 +124,9 @@ func (r *rowReader) row(target reflect.Value) (err error) {
 			return fmt.Errorf("query: column %s: %w", name, err)
 		}
 	}
+	if r.broken {
+		return errors.New("query: invalid platform response: not the expected JSON")
+	}
 	if r.changed {
 		layouts.Store(r.rowType, r.layout)
 		r.changed = false
@@ -143,7 +145,9 @@ func (r *rowReader) value() any {
 			r.text()
 			encoded = r.text()
 		}
-		return blob(strings.Clone(encoded))
+		bytes, err := base64.StdEncoding.DecodeString(encoded)
+		r.broken = r.broken || err != nil
+		return bytes
 	}
 	if number := r.raw(); string(number) != "null" {
 		return json.Number(number)
@@ -162,7 +166,7 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 		}
 		if !r.changed {
 			// Copy the layout before changing it, because other goroutines may be using it.
-			r.layout, r.changed = &layout{r.rowType, true, r.hasScanner, r.columns[:i:i]}, true
+			r.layout, r.changed = &layout{r.rowType, true, r.columns[:i:i]}, true
 		}
 		r.columns = append(r.columns, found)
 	}

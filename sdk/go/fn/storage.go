@@ -77,7 +77,13 @@ func StorageURL(cid, contentType string, ttl time.Duration) (string, error) {
 	return string(path), err
 }
 
-// StorageDelete removes a file from the namespace. A missing file is not an error.
+// StorageDelete removes a file from the namespace. A missing file is not an error. If the same bytes were stored more
+// than once, it fails with the code CONFLICT, because another upload may still need them.
 func StorageDelete(cid string) error {
+	return checkSuccess("storage delete", lockHost(), storageDeleteUnshared(text(cid)))
+}
+
+// StorageDeleteShared removes a file for all who have stored it. Call it once no row refers to the file.
+func StorageDeleteShared(cid string) error {
 	return checkSuccess("storage delete", lockHost(), storageDelete(text(cid)))
 }

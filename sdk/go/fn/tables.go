@@ -15,15 +15,15 @@ type Table struct {
 	Columns []string
 	// Types has each column's type as CREATE TABLE declares it, or "" for an expression.
 	Types []string
-	// Rows hold nil, int64, float64, string and []byte. Text in a column of the type DATE, DATETIME or TIMESTAMP is a
-	// time.Time if it is in an SQLite time format.
+	// Rows hold nil, int64, float64, string and []byte. In a column of the type DATE, DATETIME or TIMESTAMP, an
+	// integer is a time.Time, and so is text in a time format.
 	Rows [][]any
 }
 
 // Tables runs statements of any kind atomically, and returns a table for each. The package fnsql is built on it.
 func (Database) Tables(statements ...Statement) ([]Table, error) {
 	const call = "sql"
-	ops, err := operations(call, statements, []byte{})
+	ops, err := operations(call, statements, "", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,13 @@ func typedValue(in *jsonReader, isTime bool) (any, error) {
 	}
 	number := view(in.raw())
 	if !strings.ContainsAny(number, ".e") {
-		return strconv.ParseInt(number, 10, 64)
+		integer, err := strconv.ParseInt(number, 10, 64)
+		if isTime && err == nil {
+			if at, err := unixTime(integer); err == nil {
+				return at, nil
+			}
+		}
+		return integer, err
 	}
 	real, err := strconv.ParseFloat(number, 64)
 	// An infinity is written as a number that is too large.

@@ -19,14 +19,7 @@ import (
 // is one. So they can be compared with each other, and by SQLite's functions.
 const sqlTime = "2006-01-02 15:04:05.999999999"
 
-// arguments encodes a statement's arguments as a JSON array, or as nothing if there are none.
-func arguments(args []any) (string, error) {
-	if len(args) == 0 {
-		return "", nil
-	}
-	out, err := appendArguments(make([]byte, 0, 32), args)
-	return view(out), err
-}
+var errNamedArguments = errors.New("named arguments are not supported; pass the values in order, or write ? for a JSON value")
 
 func appendArguments(out []byte, args []any) (_ []byte, err error) {
 	out = append(out, '[')
@@ -97,7 +90,7 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 	case reflect.Struct:
 		// Importing database/sql for this check would enlarge every module.
 		if value.Type().String() == "sql.NamedArg" {
-			return nil, errors.New("named arguments are not supported; pass the values in order")
+			return nil, errNamedArguments
 		}
 		// MarshalJSON may have a pointer receiver, as that of big.Int does.
 		pointer := reflect.New(value.Type())
@@ -150,18 +143,13 @@ type scanner interface {
 	Scan(src any) error
 }
 
-// scan passes a value to a scanner. If the scanner rejects it or panics, a BLOB is retried as text, and a string as a
-// time and then as bytes.
+// scan passes a value to a scanner. If the scanner rejects it or panics, a BLOB is retried as a string, and a string
+// as a time and then as bytes.
 func scan(into scanner, value any) error {
 	attempts := scanAttempts{into: into}
 	switch value := value.(type) {
-	case blob:
-		bytes, err := base64.StdEncoding.DecodeString(string(value))
-		if err != nil {
-			return err
-		}
-		// The method may have been written for the base64 text that a string gets.
-		if attempts.accepts(bytes) || attempts.accepts(string(value)) {
+	case []byte:
+		if attempts.accepts(value) || attempts.accepts(string(value)) {
 			return nil
 		}
 	case string:
@@ -200,7 +188,7 @@ func (a *scanAttempts) accepts(value any) bool {
 	return err == nil
 }
 
-// set puts a value of a row into a variable. The value is nil, a json.Number, a string or a blob.
+// set puts a value of a row into a variable. The value is nil, a json.Number, a string or a []byte.
 func set(target reflect.Value, value any) error {
 	if target.Kind() != reflect.Ptr && target.CanAddr() {
 		if into, isScanner := target.Addr().Interface().(scanner); isScanner {
@@ -217,14 +205,23 @@ func set(target reflect.Value, value any) error {
 		target.Set(reflect.Zero(target.Type()))
 		return nil
 	}
-	if encoded, isBlob := value.(blob); isBlob && target.Kind() != reflect.Ptr {
-		value = string(encoded)
-	}
+	takesBytes := target.Kind() == reflect.Slice && target.Type().Elem().Kind() == reflect.Uint8
 	number, isNumber := value.(json.Number)
-	text, isText := value.(string)
+	text, _ := value.(string)
+	blob, isBlob := value.([]byte)
+	if isBlob && takesBytes {
+		target.SetBytes(blob)
+		return nil
+	}
+	if isBlob {
+		text = view(blob)
+	}
 	mismatch := func() error {
 		if isNumber {
 			return fmt.Errorf("%s does not fit into %s", number, target.Type())
+		}
+		if isBlob {
+			return fmt.Errorf("a BLOB does not fit into %s", target.Type())
 		}
 		return fmt.Errorf("a text does not fit into %s", target.Type())
 	}
@@ -241,35 +238,36 @@ func set(target reflect.Value, value any) error {
 		return nil
 	case reflect.String:
 		if isNumber {
-			text = number.String()
+			text = digits(number)
 		}
 		target.SetString(text)
 		return nil
 	case reflect.Bool:
-		if number != "0" && number != "1" {
+		digit := digits(number)
+		if digit != "0" && digit != "1" {
 			return mismatch()
 		}
-		target.SetBool(number == "1")
+		target.SetBool(digit == "1")
 		return nil
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		integer, err := strconv.ParseInt(number.String(), 10, 64)
+		integer, err := strconv.ParseInt(digits(number), 10, 64)
 		if err != nil || target.OverflowInt(integer) {
 			return mismatch()
 		}
 		target.SetInt(integer)
 		return nil
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		integer, err := strconv.ParseUint(number.String(), 10, 64)
+		integer, err := strconv.ParseUint(digits(number), 10, 64)
 		if err != nil || target.OverflowUint(integer) {
 			return mismatch()
 		}
 		target.SetUint(integer)
 		return nil
 	case reflect.Float32, reflect.Float64:
-		// Infinities are returned as strings.
-		real, err := strconv.ParseFloat(number.String()+text, 64)
+		// An infinity is written as a number that is too large, so the error is ignored.
+		real, _ := number.Float64()
 		overflows := target.Kind() == reflect.Float32 && !math.IsInf(real, 0) && math.IsInf(float64(float32(real)), 0)
-		if err != nil || overflows || isText && !math.IsInf(real, 0) {
+		if !isNumber || overflows {
 			return mismatch()
 		}
 		target.SetFloat(real)
@@ -289,16 +287,12 @@ func set(target reflect.Value, value any) error {
 	}
 	// A numeric column turns the JSON of a big.Int into a number.
 	if _, decodes := target.Addr().Interface().(json.Unmarshaler); decodes && isNumber && target.Kind() == reflect.Struct {
-		text = number.String()
-	} else if !isText {
+		text = digits(number)
+	} else if isNumber {
 		return mismatch()
 	}
-	if target.Kind() == reflect.Slice && target.Type().Elem().Kind() == reflect.Uint8 {
-		bytes, err := base64.StdEncoding.DecodeString(text)
-		if err != nil {
-			return fmt.Errorf("a text does not fit into %s, which takes a BLOB", target.Type())
-		}
-		target.SetBytes(bytes)
+	if takesBytes {
+		target.SetBytes([]byte(text))
 		return nil
 	}
 	// Unmarshal would merge the column into what an earlier row has left.
@@ -309,11 +303,19 @@ func set(target reflect.Value, value any) error {
 	return nil
 }
 
+// digits writes a whole REAL like an INTEGER, so that a result of round() or total() fits into an integer.
+func digits(number json.Number) string {
+	if !strings.ContainsAny(string(number), ".e") {
+		return string(number)
+	}
+	if real, err := number.Float64(); err == nil && real == math.Trunc(real) && math.Abs(real) < 1e21 {
+		return strconv.FormatFloat(real, 'f', 0, 64)
+	}
+	return string(number)
+}
+
 // plain converts a json.Number to an int64 or a float64, for storing in an `any`.
 func plain(value any) any {
-	if encoded, isBlob := value.(blob); isBlob {
-		return string(encoded)
-	}
 	number, isNumber := value.(json.Number)
 	if !isNumber {
 		return value
@@ -325,18 +327,39 @@ func plain(value any) any {
 	return real
 }
 
-// parseTime parses the time formats of SQLite, and integers as Unix seconds.
+// unixTime reads seconds, or milliseconds if the year would otherwise be beyond 9999.
+func unixTime(number int64) (time.Time, error) {
+	const secondsMax = 253_402_300_799
+	if -secondsMax <= number && number <= secondsMax {
+		return time.Unix(number, 0).UTC(), nil
+	}
+	if -secondsMax <= number/1000 && number/1000 <= secondsMax {
+		return time.UnixMilli(number).UTC(), nil
+	}
+	return time.Time{}, fmt.Errorf("%d is no Unix time in seconds or milliseconds", number)
+}
+
+var timeLayouts = []string{
+	"2006-01-02 15:04:05", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04", "2006-01-02", "2006-01-02 15:04:05 -0700",
+}
+
+// parseTime parses the time formats of SQLite, that of Time.String, and integers as Unix times.
 func parseTime(value any) (time.Time, error) {
 	if number, isNumber := value.(json.Number); isNumber {
-		seconds, err := number.Int64()
+		integer, err := strconv.ParseInt(digits(number), 10, 64)
 		if err != nil {
 			return time.Time{}, fmt.Errorf("%s is not an integer Unix timestamp", number)
 		}
-		return time.Unix(seconds, 0).UTC(), nil
+		return unixTime(integer)
 	}
 	text, _ := value.(string)
+	if strings.Count(text, " ") >= 3 {
+		// Time.String ends in the zone's name and the monotonic clock.
+		text, _, _ = strings.Cut(text, " m=")
+		text = text[:max(strings.LastIndexByte(text, ' '), 0)]
+	}
 	text = strings.Replace(text, "T", " ", 1)
-	for _, layout := range []string{"2006-01-02 15:04:05", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04", "2006-01-02"} {
+	for _, layout := range timeLayouts {
 		if at, err := time.Parse(layout, text); err == nil {
 			return at, nil
 		}

@@ -60,7 +60,7 @@ type row struct {
 	hidden   int
 }
 
-const rows = `[{"id":9007199254740993,"user_name":"Ada","age":null,"score":1000,"active":1,"picture":"AP8=",
+const rows = `[{"id":9007199254740993,"user_name":"Ada","age":null,"score":1000,"active":1,"picture":{"blob":"AP8="},
 	"at":"2026-02-03 04:05:06","tags":"[\"a\",\"b\"]","other":9007199254740993,"renamed":"é","hidden":3,"unknown":4},
 	{"id":-1,"user_name":null,"age":12,"score":0.5,"active":0,"picture":null,"at":1700000000,"tags":null,"other":null,"renamed":5}]`
 
@@ -101,7 +101,7 @@ func TestRowsAreDecodedIntoScalarsAndMaps(t *testing.T) {
 		t.Errorf("got %q, %v", names, err)
 	}
 	var blob []byte
-	if err := fill(&blob, []byte(`[{"b":"AP8="}]`)); err != nil || string(blob) != "\x00\xff" {
+	if err := fill(&blob, []byte(`[{"b":{"blob":"AP8="}}]`)); err != nil || string(blob) != "\x00\xff" {
 		t.Errorf("got %q, %v", blob, err)
 	}
 	var maps []map[string]any
@@ -188,14 +188,14 @@ func TestConversionErrorNamesTheColumn(t *testing.T) {
 		Size    uint16
 	}
 	for rows, want := range map[string]string{
-		`[{"age":300}]`:       "column age: 300 does not fit into int8",
-		`[{"age":1.5}]`:       "column age: 1.5 does not fit into int8",
-		`[{"age":"ten"}]`:     "column age: a text does not fit into int8",
-		`[{"active":2}]`:      "column active: 2 does not fit into bool",
-		`[{"size":-1}]`:       "column size: -1 does not fit into uint16",
-		`[{"picture":"a b"}]`: "which takes a BLOB",
-		`[{"at":"soon"}]`:     "not a timestamp such as",
-		`[{"tags":"{}"}]`:     "column tags: the text does not fit into []string as JSON",
+		`[{"age":300}]`:   "column age: 300 does not fit into int8",
+		`[{"age":1.5}]`:   "column age: 1.5 does not fit into int8",
+		`[{"age":"ten"}]`: "column age: a text does not fit into int8",
+		`[{"active":2}]`:  "column active: 2 does not fit into bool",
+		`[{"size":-1}]`:   "column size: -1 does not fit into uint16",
+		`[{"picture":7}]`: "7 does not fit into []uint8",
+		`[{"at":"soon"}]`: "not a timestamp such as",
+		`[{"tags":"{}"}]`: "column tags: the text does not fit into []string as JSON",
 	} {
 		if err := fill(&small, []byte(rows)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", rows, err, want)
@@ -214,10 +214,17 @@ func TestTimesRoundTrip(t *testing.T) {
 	at := time.Date(2026, 12, 31, 23, 59, 59, 123456789, time.UTC)
 	for _, text := range []string{
 		at.Format(sqlTime), "2026-12-31T23:59:59.123456789Z", "2027-01-01 00:59:59.123456789+01:00",
+		at.String(), "2027-01-01 00:59:59.123456789 +0100 CET m=+0.001",
 	} {
 		if got, err := parseTime(text); err != nil || !got.Equal(at) {
 			t.Errorf("%s: got %v, %v", text, got, err)
 		}
+	}
+	if got, err := parseTime(json.Number("1798761599123")); err != nil || !got.Equal(at.Truncate(time.Millisecond)) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if got, err := parseTime(json.Number("1798761599123456")); err == nil {
+		t.Errorf("microseconds gave %v", got)
 	}
 	if got, err := parseTime("2026-12-31"); err != nil || got.Day() != 31 {
 		t.Errorf("got %v, %v", got, err)
@@ -308,12 +315,32 @@ func TestStructsEmbeddedByPointerAreFilledAndNotShared(t *testing.T) {
 	}
 }
 
-func TestArraysGiveTheRowsOfObjects(t *testing.T) {
-	var got, want []map[string]any
-	fill(&got, asObjects([]string{"a", "a", "b"}, []byte(`[[1,-1e999,{"blob":"AP8="}],["]",null,0.5]]`)))
-	fill(&want, []byte(`[{"a":1,"a:1":"-Infinity","b":"AP8="},{"a":"]","a:1":null,"b":0.5}]`))
-	if len(got) != 2 || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %v", got)
+func TestTextAndBlobsKeepTheirBytes(t *testing.T) {
+	type row struct {
+		Bytes []byte
+		Text  string
+		Any   any
+	}
+	var got []row
+	err := fill(&got, []byte(`[{"bytes":"deadbeef","text":{"blob":"AP8="},"any":{"blob":"AP8="}},{"any":"AP8="}]`))
+	want := []row{{[]byte("deadbeef"), "\x00\xff", []byte{0, 255}}, {Any: "AP8="}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestAMapIsNoListOfNamedArguments(t *testing.T) {
+	for _, arg := range []any{map[string]any{"1": 1}, map[string]string{"id": "4"}, &struct{ ID int }{4}} {
+		for sql, isRejected := range map[string]bool{
+			"SELECT 'why?', :id": true, "SELECT $1, ':id', a$b /* @id */ -- :id": false,
+		} {
+			if _, err := oneOperation("", sql, []any{arg}, writes); (err != nil) != isRejected {
+				t.Errorf("%s with %v: got %v", sql, arg, err)
+			}
+		}
+	}
+	if _, err := oneOperation("", "SELECT :body", []any{`{"id":4}`}, writes); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -346,7 +373,7 @@ type asserted[T any] struct{ value T }
 
 func (a *asserted[T]) Scan(src any) error {
 	a.value = src.(T)
-	if src == "bad" || src == "bad=" {
+	if src == "bad" {
 		return errors.New("a bad value")
 	}
 	return nil
@@ -359,10 +386,10 @@ func TestAScannerThatPanicsGetsTheValueInAnotherForm(t *testing.T) {
 		At    asserted[time.Time]
 	}
 	err := fill(&row, []byte(`[{"text":{"blob":"AP8="},"bytes":"ab","at":"2026-02-03"}]`))
-	if err != nil || row.Text.value != "AP8=" || string(row.Bytes.value) != "ab" || row.At.value.Day() != 3 {
+	if err != nil || row.Text.value != "\x00\xff" || string(row.Bytes.value) != "ab" || row.At.value.Day() != 3 {
 		t.Errorf("got %+v, %v", row, err)
 	}
-	for _, rows := range []string{`[{"text":"bad"}]`, `[{"text":{"blob":"bad="}}]`} {
+	for _, rows := range []string{`[{"text":"bad"}]`, `[{"text":{"blob":"YmFk"}}]`} {
 		if err := fill(&row, []byte(rows)); err == nil || !strings.Contains(err.Error(), "a bad value") {
 			t.Errorf("%s: got %v", rows, err)
 		}
@@ -373,4 +400,9 @@ func TestAScannerThatPanicsGetsTheValueInAnotherForm(t *testing.T) {
 		}
 	}()
 	fill(&row, []byte(`[{"at":"never"}]`))
+}
+
+func arguments(args []any) (string, error) {
+	out, err := appendArguments(nil, args)
+	return string(out), err
 }

@@ -164,7 +164,7 @@ func (n *nonRetryable) Unwrap() error { return n.error }
 
 // Transaction runs the statements atomically and exactly once. It returns no rows.
 func (Step) Transaction(name string, statements ...Statement) error {
-	ops, err := operations("step "+name, statements, nil)
+	ops, err := operations("step "+name, statements, writes, nil)
 	if err != nil {
 		return err
 	}

@@ -129,6 +129,26 @@ static bool write_value(Writer *writer, JSValueConst value, int depth) {
     return is_ok;
 }
 
+// hasLongInteger(bytes): whether this JSON may have an integer beyond 2^53, which has at least 16 digits.
+FUNCTION(has_long_integer) {
+    size_t length, digits = 0;
+    const uint8_t *json = JS_GetUint8Array(js, &length, arguments[0]);
+    if (!json) return JS_EXCEPTION;
+    bool is_text = false, is_fraction = false;
+    for (size_t at = 0; at < length; at++) {
+        uint8_t byte = json[at];
+        if (byte >= '0' && byte <= '9') {
+            if (!is_text && !is_fraction && ++digits == 16) return JS_TRUE;
+            continue;
+        }
+        digits = 0;
+        is_fraction = byte == '.';
+        is_text ^= byte == '"';
+        at += byte == '\\';
+    }
+    return JS_FALSE;
+}
+
 // stringify(value, fallback): like `JSON.stringify`, but gives "" in place of undefined.
 FUNCTION(stringify) {
     Writer writer = {js, arguments[1]};
@@ -143,5 +163,6 @@ FUNCTION(is_plain) { return JS_NewBool(js, is_plain_object(js, arguments[0])); }
 void add_json_functions(JSContext *js, JSValueConst object) {
     to_json_atom = JS_NewAtom(js, "toJSON");
     JS_SetPropertyStr(js, object, "isPlainObject", JS_NewCFunction(js, is_plain, "isPlainObject", 1));
+    JS_SetPropertyStr(js, object, "hasLongInteger", JS_NewCFunction(js, has_long_integer, "hasLongInteger", 1));
     JS_SetPropertyStr(js, object, "stringify", JS_NewCFunction(js, stringify, "stringify", 2));
 }

@@ -1,10 +1,13 @@
 // Turns the host's SQL results into JavaScript values.
+#include <stdlib.h>
+
 #include "engine.h"
 
 // An array up to this length is allocated once.
 #define SHORT_ARRAY 16
 // An integer with this many digits fits into an int32_t.
 #define INTEGER_DIGITS 9
+#define SAFE_INTEGER_MAX ((1LL << 53) - 1)
 
 // Reads JSON as the host writes it: valid UTF-8, without spaces, and only a few levels deep.
 typedef struct {
@@ -12,6 +15,8 @@ typedef struct {
     char *at;
     // The envelope's closing brace. No token reaches beyond it.
     char *last;
+    // The function that decodes a BLOB of the SDK's `db`. It is undefined for D1, which also rounds large integers.
+    JSValueConst to_bytes;
 } Reader;
 
 static JSValue read_value(Reader *reader);
@@ -58,6 +63,12 @@ static JSValue read_literal(Reader *reader) {
     reader->at = at;
     size_t length = at - start;
     if (is_integer && length > 0 && length <= INTEGER_DIGITS) return JS_NewInt32(reader->js, integer);
+    if (!JS_IsUndefined(reader->to_bytes)) {
+        char *end;
+        long long number = strtoll(start, &end, 10);
+        bool is_safe = number >= -SAFE_INTEGER_MAX && number <= SAFE_INTEGER_MAX;
+        if (end == at && length > 0) return (is_safe ? JS_NewInt64 : JS_NewBigInt64)(reader->js, number);
+    }
     return length == 4 && memcmp(start, "null", 4) == 0 ? JS_NULL : parse_token(reader, start);
 }
 
@@ -87,13 +98,23 @@ static JSValue read_array(Reader *reader) {
     return end_with(reader, ']', array, has_failed);
 }
 
+// Only a BLOB is an object within an object.
+static JSValue read_member_value(Reader *reader) {
+    bool is_blob = *reader->at == '{' && !JS_IsUndefined(reader->to_bytes);
+    JSValue value = read_value(reader);
+    if (!is_blob || JS_IsException(value)) return value;
+    JSValue bytes = JS_Call(reader->js, reader->to_bytes, JS_UNDEFINED, 1, &value);
+    JS_FreeValue(reader->js, value);
+    return bytes;
+}
+
 static bool read_member(Reader *reader, JSValueConst object) {
     JSValue name = read_value(reader);
     if (JS_IsException(name)) return false;
     JSAtom key = JS_ValueToAtom(reader->js, name);
     JS_FreeValue(reader->js, name);
     if (key == JS_ATOM_NULL) return false;
-    JSValue value = skip(reader, ':') ? read_value(reader) : malformed(reader);
+    JSValue value = skip(reader, ':') ? read_member_value(reader) : malformed(reader);
     bool is_read = !JS_IsException(value) && JS_DefinePropertyValue(reader->js, object, key, value, JS_PROP_C_W_E) >= 0;
     JS_FreeAtom(reader->js, key);
     return is_read;
@@ -115,12 +136,12 @@ static JSValue read_value(Reader *reader) {
     return *reader->at == '"' ? read_string(reader) : read_literal(reader);
 }
 
-// parseEnvelope(bytes): a faster `JSON.parse(decode(bytes))` for the result of an SQL host function.
+// parseEnvelope(bytes, toBytes): a faster `JSON.parse(decode(bytes))` for the result of an SQL host function.
 FUNCTION(parse_envelope) {
     size_t length;
     char *start = (char *)JS_GetUint8Array(js, &length, arguments[0]);
     if (!start) return JS_EXCEPTION;
-    Reader reader = {js, start, start + length - 1};
+    Reader reader = {js, start, start + length - 1, arguments[1]};
     return length > 0 && *reader.last == '}' ? read_value(&reader) : malformed(&reader);
 }
 
@@ -151,6 +172,6 @@ FUNCTION(to_objects) {
 }
 
 void add_sql_result_functions(JSContext *js, JSValueConst object) {
-    JS_SetPropertyStr(js, object, "parseEnvelope", JS_NewCFunction(js, parse_envelope, "parseEnvelope", 1));
+    JS_SetPropertyStr(js, object, "parseEnvelope", JS_NewCFunction(js, parse_envelope, "parseEnvelope", 2));
     JS_SetPropertyStr(js, object, "toObjects", JS_NewCFunction(js, to_objects, "toObjects", 2));
 }

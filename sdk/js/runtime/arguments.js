@@ -1,5 +1,5 @@
 // Checks the arguments of the module "orama". A value of another type is converted only if that keeps its meaning.
-import { host, system } from "orama:native";
+import { system } from "orama:native";
 import { decode } from "./bytes.js";
 
 /** @param {string} message @param {new (message: string) => Error} Kind */
@@ -75,15 +75,9 @@ export function integer(value) {
 }
 
 const NO_OPTIONS = Object.freeze({});
-/** @type {Set<string>} The warnings that this invocation has logged. */
-const warnings = new Set();
-
-export function forgetWarnings() {
-  if (warnings.size > 0) warnings.clear();
-}
 
 /**
- * Checks an object of options. An unknown option may be a misspelled `ttl`, so it is an error where that is missing.
+ * Checks an object of options.
  * @param {any} options Falsy for none, as in `isBrief && { ttl: 5 }`.
  * @param {string} call
  * @param {string[]} known
@@ -95,13 +89,19 @@ export function optionsOf(options, call, known) {
     throw invalid(`${call} takes an object with ${known.join(", ")}, not ${described(options)}`);
   for (const name in options) {
     if (name === known[0] || known.includes(name) || options[name] === undefined) continue;
-    const message = `${call} has no option "${name}", only ${known.join(", ")}`;
-    if (known.includes("ttl") && options.ttl == null) throw invalid(message);
-    if (warnings.has(message) || system.atTopLevel()) continue;
-    warnings.add(message);
-    host.log_warn(message);
+    throw invalid(`${call} has no option "${name}", only ${known.join(", ")}`);
   }
   return options;
+}
+
+/**
+ * Checks the argument after a call's last one. It may be the index that `map` passes, but no object of options.
+ * @param {any} options
+ * @param {string} call
+ */
+export function noOptions(options, call) {
+  if (options === undefined || !system.isPlainObject(options)) return;
+  for (const name in options) if (options[name] !== undefined) throw invalid(`${call} has no option "${name}"`);
 }
 
 const LIFETIME = ["ttl"];

@@ -31,3 +31,32 @@ export function tag(...classes) {
     Object.defineProperty(prototype, Symbol.toStringTag, { value: name, configurable: true });
   }
 }
+
+/** @type {(keepsNumbers: boolean) => (key: string, value: any, context?: any) => unknown} */
+const exactIntegers = (keepsNumbers) => (_, value, context) => {
+  if (!Number.isInteger(value) || Number.isSafeInteger(value) || !/^-?\d+$/.test(context.source)) return value;
+  return keepsNumbers && context.source === `${value}` ? value : BigInt(context.source);
+};
+
+/**
+ * Like `JSON.parse`, but an integer beyond 2^53 becomes a BigInt.
+ * @param {Uint8Array} bytes
+ * @param {boolean} keepsNumbers Except one that `JSON.stringify` may have written for a number.
+ */
+export const parseJson = (bytes, keepsNumbers = false) =>
+  JSON.parse(decode(bytes), system.hasLongInteger(bytes) ? exactIntegers(keepsNumbers) : undefined);
+
+/** A replacer that writes a BigInt as its digits. @param {string} _ @param {unknown} value */
+export const withDigits = (_, value) =>
+  typeof value === "bigint" ? /** @type {any} */ (JSON).rawJSON(`${value}`) : value;
+
+/** Like `JSON.stringify`, but it can write the BigInts that `db` returns. @param {unknown} value */
+export function responseJson(value) {
+  try {
+    // A replacer makes it several times as slow.
+    return JSON.stringify(value);
+  } catch (error) {
+    if (!(error instanceof TypeError && error.message.includes("BigInt"))) throw error;
+    return JSON.stringify(value, withDigits);
+  }
+}

@@ -1,21 +1,42 @@
 // The namespace's SQL database.
 import { host } from "orama:native";
-import { invalid, text } from "./arguments.js";
+import { invalid, noOptions, text } from "./arguments.js";
+import { encode, parseJson } from "./bytes.js";
 import { payload, toJson } from "./encoder.js";
 import { inObject } from "./operations.js";
-import { OramaError, errorIn, parsed } from "./platform.js";
-import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, joined, sendSql } from "./sql-queue.js";
-import { argument, bound } from "./statement.js";
+import { OramaError, errorIn } from "./platform.js";
+import {
+  QUERIES,
+  READ,
+  READ_ALONE,
+  TRANSACTION,
+  WRITE,
+  finishStatements,
+  joined,
+  parse,
+  sendSql,
+} from "./sql-queue.js";
+import { argument, bound, rejectNamedArguments } from "./statement.js";
 
-const statementOf = (first, args) => (typeof first?.sql === "string" ? first : bound(first, args));
+function statementOf(first, args) {
+  if (typeof first?.sql !== "string") return bound(first, args);
+  noOptions(args[0], "a statement of `db`");
+  return first;
+}
 
-const argumentsOf = ({ args = [] }) => `[${joined(args, argument)}]`;
+function argumentsOf({ sql, args = [] }) {
+  if (args.length === 1 && typeof args[0] === "object") rejectNamedArguments(sql, args[0]);
+  return `[${joined(args, argument)}]`;
+}
 
-const operation = (statement, kind) =>
-  `{"kind":"${kind}","sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
+/** The JSON members that say how a statement runs. `commitWith` takes D1's statements too, so it marks the others. */
+export const [AS_QUERY, AS_EXEC, AS_EXACT] = ['"kind":"query"', '"kind":"exec"', '"exact":true'];
 
-export const operations = (statements, kind) =>
-  `${statements.flat().map((item) => operation(statementOf(item, []), kind))}`;
+const operation = (statement, member) =>
+  `{${member},"sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
+
+export const operations = (statements, member) =>
+  `${statements.flat().map((item) => operation(statementOf(item, []), member))}`;
 
 function checked(response) {
   if (!response.error) return response;
@@ -26,15 +47,31 @@ function checked(response) {
 }
 
 function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) {
-  return { rows, rowsAffected: rows_affected, lastInsertId: last_insert_id, ...(rows_cut && { rowsCut: true }) };
+  const done = { rows, rowsAffected: rows_affected, lastInsertId: last_insert_id };
+  return rows_cut ? Object.defineProperty({ ...done, rowsCut: true }, "rows", { get: throwRowsCut }) : done;
 }
 
-const queued = (statement) => sendSql(QUERIES, operation(statement, "query"), READ);
+function throwRowsCut() {
+  throw new OramaError("the write is committed, but its rows do not fit into memory", "PAYLOAD_TOO_LARGE");
+}
+
+const queued = (statement) => sendSql(QUERIES, operation(statement, AS_QUERY), READ);
 const rowsOf = (envelope) => checked(checked(envelope).results[0]).rows;
 
-function execAndPublish(request, topic, message) {
+function commit(request, topic, message) {
   finishStatements();
-  return checked(parsed(host.exec_and_publish(request, topic, message)));
+  return checked(parse(TRANSACTION, host.exec_and_publish(request, topic, message)));
+}
+
+/** @param {boolean} isLiteral Otherwise the host replaces each `{{seq}}` in the message. */
+async function commitAndPublish(topic, message, statements, isLiteral) {
+  const request = `{"exact_ops":[${operations(statements, AS_EXEC)}],"literal":${isLiteral}}`;
+  const { results, seq, publish_error } = inObject
+    ? await inObject.later(commit, request, text(topic, "the topic"), payload(message))
+    : commit(request, text(topic, "the topic"), payload(message));
+  if (publish_error)
+    throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`, "INTERNAL");
+  return { results: results.map(result), seq };
 }
 
 /** @type {typeof import("orama").db} */
@@ -48,35 +85,28 @@ export const db = {
   },
 
   async exec(first, ...args) {
-    const envelope = await sendSql(TRANSACTION, operation(statementOf(first, args), "exec"), WRITE);
+    const envelope = await sendSql(TRANSACTION, operation(statementOf(first, args), AS_EXEC), WRITE);
     if (envelope.error) throw errorIn(envelope);
     return result(envelope.results[0]);
   },
 
   async transaction(...statements) {
-    const envelope = await sendSql(TRANSACTION, operations(statements, "exec"), WRITE);
+    const envelope = await sendSql(TRANSACTION, operations(statements, AS_EXEC), WRITE);
     return checked(envelope).results.map(result);
   },
 
   async snapshot(...statements) {
-    const envelope = await sendSql(QUERIES, operations(statements, "query"), READ_ALONE);
+    const envelope = await sendSql(QUERIES, operations(statements, AS_QUERY), READ_ALONE);
     return checked(envelope).results.map((item) => checked(item).rows ?? []);
   },
 
-  async execAndPublish(topic, message, ...statements) {
-    const request = `{"ops":[${operations(statements, "exec")}]}`;
-    const { results, seq, publish_error } = inObject
-      ? await inObject.later(execAndPublish, request, text(topic, "the topic"), payload(message))
-      : execAndPublish(request, text(topic, "the topic"), payload(message));
-    if (publish_error)
-      throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`, "INTERNAL");
-    return { results: results.map(result), seq };
-  },
+  execAndPublish: (topic, message, ...statements) => commitAndPublish(topic, message, statements, true),
+
   async execAndPublishJson(topic, message, ...statements) {
     const json = toJson(message);
     if (!json.startsWith("{")) throw invalid("the message must be a JSON object");
     // In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
-    const rest = JSON.stringify({ ...JSON.parse(json), seq: undefined }).replaceAll("{{seq}}", "{\\u007bseq}}");
-    return db.execAndPublish(topic, `${rest.slice(0, -1)}${rest === "{}" ? "" : ","}"seq":{{seq}}}`, ...statements);
+    const rest = toJson({ ...parseJson(encode(json)), seq: undefined }).replaceAll("{{seq}}", "{\\u007bseq}}");
+    return commitAndPublish(topic, `${rest.slice(0, -1)}${rest === "{}" ? "" : ","}"seq":{{seq}}}`, statements, false);
   },
 };

@@ -1,7 +1,7 @@
 // Encodes and decodes the values of the module "orama". A value arrives whole, or the call fails.
 import { system } from "orama:native";
 import { described, invalid, typeOf } from "./arguments.js";
-import { bytesOf, decode, isBinary } from "./bytes.js";
+import { bytesOf, decode, isBinary, parseJson, withDigits } from "./bytes.js";
 
 /** The types of which JSON keeps all that matters, even if they have no properties. */
 const WHOLE_TYPES = ["Object", "Array", "String", "Number", "Boolean"];
@@ -20,7 +20,11 @@ export function keepWhole(key, value) {
     case "number":
       if (!Number.isFinite(value)) throw lost(`${value}`, "use null or a string");
       return value;
+    case "string":
+      // A BLOB of a row would come back as text.
+      return this[key] instanceof Uint8Array ? wholeObject(this[key]) : value;
     case "bigint":
+      return withDigits(key, value);
     case "symbol":
       throw lost(described(value), "convert it to a string");
     case "function":
@@ -69,11 +73,7 @@ export function jsonEncoder(replacer) {
 
 export const toJson = jsonEncoder(keepWhole);
 
-/**
- * Passes bytes through, and serializes everything else as JSON. A BigInt has to be on its own: within an object, a
- * reader's `JSON.parse` would round it.
- * @param {unknown} value
- */
+/** Passes bytes through, and serializes everything else as JSON. @param {unknown} value */
 export function jsonOrBytes(value) {
   if (system.isPlainObject(value)) return toJson(value);
   if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${value}`;
@@ -97,6 +97,6 @@ export function readerOf(form) {
 }
 
 /** @param {Uint8Array} bytes */
-const readJson = (bytes) => (bytes.length > 0 ? JSON.parse(decode(bytes)) : undefined);
+const readJson = (bytes) => (bytes.length > 0 ? parseJson(bytes) : undefined);
 /** @param {Uint8Array} bytes */
 const readBytes = (bytes) => bytes;

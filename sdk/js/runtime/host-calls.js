@@ -15,8 +15,8 @@ function envelope(bytes) {
 }
 
 export const calls = {
-  /** Programs rely on an outage being a miss, and an invalid key cannot have been set. @param {string} key */
-  cache_get: (key) => host.cache_get(key),
+  /** @param {string} key */
+  cache_get: (key) => host.cache_get(key) ?? unlessFailed(null),
   /** @param {string} key @param {Data} value @param {number} ttl */
   cache_put: (key, value, ttl) => host.cache_put(key, value, ttl) || throwLastError(),
   /** @param {string} key @param {Data} value @param {number} ttl */
@@ -39,8 +39,9 @@ export const calls = {
   },
   /** @param {string} cid @param {string} type @param {number} ttl */
   storage_url: (cid, type, ttl) => host.storage_url(cid, type, ttl) ?? throwLastError(),
-  /** @param {string} cid */
-  storage_delete: (cid) => host.storage_delete(cid) || throwLastError(),
+  /** @param {string} cid @param {boolean} isShared */
+  storage_delete: (cid, isShared) =>
+    (isShared ? host.storage_delete(cid) : host.storage_delete_unshared(cid)) || throwLastError(),
 
   /** @param {string} topic @param {Data} message */
   pubsub_publish: (topic, message) => host.pubsub_publish(topic, message) || throwLastError(),

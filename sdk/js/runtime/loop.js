@@ -3,7 +3,7 @@
 // `reset` clears all state of an invocation.
 import { host, system } from "orama:native";
 import { bind } from "./async-context.js";
-import { forgetOperations, hasPending, isWaiting, poll } from "./operations.js";
+import { forgetOperations, hasPending, isWaiting, poll, waiting } from "./operations.js";
 import { forgetStatements } from "./sql-queue.js";
 import { TimerQueue } from "./timer-queue.js";
 
@@ -130,6 +130,9 @@ function runJobs() {
 export const isIdle = () => !timers.first && !hasPending();
 /** Unlike `isIdle`, this ignores timers that nothing waits for. */
 export const hasActiveWork = () => timers.hasActive || hasPending();
+
+/** An object for each wait of the script: for a timer or for an operation. */
+export const pendingWaits = () => [...timers.values().filter((timer) => timer.kind !== "quiet"), ...waiting.values()];
 
 /** Waits for an operation or the next timer, and runs the timer if it is due. Returns false if nothing is pending. */
 function turn() {

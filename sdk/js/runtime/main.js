@@ -1,9 +1,8 @@
 // Loads the script, and calls its handlers. ../engine/main.c calls this file's exports.
 import { host, system } from "orama:native";
 import "./globals.js";
-import { forgetWarnings } from "./arguments.js";
 import { collect } from "./body.js";
-import { bytesOf, decode, isBinary } from "./bytes.js";
+import { bytesOf, decode, isBinary, parseJson, responseJson } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
@@ -186,7 +185,6 @@ export function beginNext() {
   forgetRequest();
   forgetEntrypoint();
   forgetUrl();
-  forgetWarnings();
   isRetryable = true;
 }
 
@@ -205,7 +203,7 @@ function handleBatch(input) {
 
 function jsonOf(input) {
   try {
-    return input.length > 0 ? JSON.parse(decode(input)) : {};
+    return input.length > 0 ? parseJson(input) : {};
   } catch (error) {
     throw error instanceof SyntaxError ? new Failure(400, `the input is not JSON: ${error.message}`) : error;
   }
@@ -228,7 +226,7 @@ function output(value) {
       "only the handler `fetch` can answer a Response: write `export default { fetch(request) { … } }`",
     );
   // As lenient as `Response.json`: the work is done, and a failure would repeat it for a value that is often ignored.
-  system.write(STDOUT, isBinary(value) ? bytesOf(value) : (JSON.stringify(value) ?? ""));
+  system.write(STDOUT, isBinary(value) ? bytesOf(value) : (responseJson(value) ?? ""));
 }
 
 /** Calls a WebSocket handler. Returns whether it succeeded. */

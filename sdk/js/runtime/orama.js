@@ -1,6 +1,17 @@
 // The module "orama". ../orama.d.ts declares and documents it.
 import { host } from "orama:native";
-import { byteCount, described, integer, invalid, optionsOf, seconds, text, ttlOf, typeOf } from "./arguments.js";
+import {
+  byteCount,
+  described,
+  integer,
+  invalid,
+  noOptions,
+  optionsOf,
+  seconds,
+  text,
+  ttlOf,
+  typeOf,
+} from "./arguments.js";
 import { contentOf } from "./blob.js";
 import { Body, asBytes, takeContent } from "./body.js";
 import { decode } from "./bytes.js";
@@ -34,8 +45,16 @@ export { sql } from "./statement.js";
 /** @param {Uint8Array | null} bytes The result of a host function that is empty if something is absent. */
 const optionalText = (bytes) => (bytes ? decode(bytes) : unlessFailed(undefined));
 
-export const env = (name) => optionalText(host.get_env(text(name, "the name")));
-export const secret = (name) => optionalText(host.get_secret(text(name, "the name")));
+export function env(name, options = undefined) {
+  noOptions(options, "env");
+  return optionalText(host.get_env(text(name, "the name")));
+}
+
+export function secret(name, options = undefined) {
+  noOptions(options, "secret");
+  return optionalText(host.get_secret(text(name, "the name")));
+}
+
 export const requestId = () => /** @type {string} */ (textOf(host.get_request_id()));
 
 /** By the result of `get_trigger`. Later numbers are the events of a socket. */
@@ -72,7 +91,8 @@ const SET = 1;
 
 /** @type {typeof import("orama").cache} */
 export const cache = {
-  async get(key, form = "text") {
+  async get(key, form = "text", options = undefined) {
+    noOptions(options, "cache.get");
     const read = readerOf(form);
     // Such as an absent cookie. Nothing can be stored under it.
     if (key == null) return undefined;
@@ -90,7 +110,8 @@ export const cache = {
     const result = afterWrites().cache_put_if_absent(text(key, "the key"), payload(value), ttl);
     return (inObject ? await result : result) === SET;
   },
-  async delete(key) {
+  async delete(key, options = undefined) {
+    noOptions(options, "cache.delete");
     const result = afterWrites().cache_delete(text(key, "the key"));
     if (inObject) await result;
   },
@@ -139,7 +160,8 @@ const unlessIndex = (options, list) => (Array.isArray(list) ? undefined : option
 
 /** @type {typeof import("orama").storage} */
 export const storage = {
-  async put(name, content) {
+  async put(name, content, options = undefined) {
+    noOptions(options, "storage.put");
     name = text(name, "the name");
     const data = fileContent(content);
     if (data instanceof ReadableStream) return putStreamed(name, new Upload(data));
@@ -162,7 +184,8 @@ export const storage = {
     return size !== undefined && (from >= size || length === 0) ? new Uint8Array() : undefined;
   },
 
-  async size(cid) {
+  async size(cid, options = undefined) {
+    noOptions(options, "storage.size");
     return cid == null ? undefined : calls.storage_size(text(cid, "the content ID"));
   },
 
@@ -172,18 +195,21 @@ export const storage = {
     return decode(inObject ? await result : result);
   },
 
-  async delete(cid) {
-    const result = afterWrites().storage_delete(text(cid, "the content ID"));
+  async delete(cid, options, list = undefined) {
+    const { shared } = optionsOf(unlessIndex(options, list), "storage.delete", ["shared"]);
+    const result = afterWrites().storage_delete(text(cid, "the content ID"), shared === true);
     if (inObject) await result;
   },
 };
 
-export async function publish(topic, message) {
+export async function publish(topic, message, options = undefined) {
+  noOptions(options, "publish");
   const result = afterWrites().pubsub_publish(text(topic, "the topic"), payload(message));
   if (inObject) await result;
 }
 
-export async function publishBatch(messages) {
+export async function publishBatch(messages, options = undefined) {
+  noOptions(options, "publishBatch");
   if (!Array.isArray(messages)) throw invalid(`publishBatch takes an array, not ${described(messages)}`);
   const batch = messages.map((message) => {
     const { topic, data } = optionsOf(message, "a message of publishBatch", ["topic", "data"]);
@@ -196,7 +222,8 @@ export async function publishBatch(messages) {
 /** The kind of frame in which `function_invoke_start` returns the output. The other one holds an error. */
 const OUTPUT = 1;
 
-export async function invoke(name, input, form = "json") {
+export async function invoke(name, input, form = "json", options = undefined) {
+  noOptions(options, "invoke");
   const read = readerOf(form);
   name = text(name, "the function's name");
   const bytes = jsonOrBytes(input);
@@ -218,11 +245,11 @@ function invokeInBackground(name, input) {
   if (!host.function_invoke_async(name, input)) throwLastError();
 }
 
-/** The host rejects unknown options, because a misspelled `delay` must not run the function now. @param {any} options */
+/** @param {any} options */
 function invokeOptionsOf(options) {
   if (typeOf(options) !== "Object")
     throw invalid(`invokeAsync takes an object with delay, at, id, key, not ${described(options)}`);
-  const { delay, at } = options;
+  const { delay, at } = optionsOf(options, "invokeAsync", ["delay", "at", "id", "key"]);
   if (typeof delay === "number") seconds(delay, "delay");
   const time = at === undefined || at === null ? undefined : new Date(at);
   if (time && Number.isNaN(time.getTime())) throw invalid("`at` is not a valid time", RangeError);
@@ -241,7 +268,10 @@ export async function invokeAsync(name, input, options) {
   else invokeInBackground(name, jsonOrBytes(input));
 }
 
-export const cancelInvocation = async (id) => durable({ op: "cancel_invocation", id: text(id, "the ID") });
+export async function cancelInvocation(id, options = undefined) {
+  noOptions(options, "cancelInvocation");
+  return durable({ op: "cancel_invocation", id: text(id, "the ID") });
+}
 
 /** @type {typeof import("orama").workflows} */
 export const workflows = {
@@ -249,10 +279,18 @@ export const workflows = {
     const { id } = optionsOf(options, "workflows.start", ["id"]);
     return durable({ op: "start", function: text(name, "the function's name"), id }, input);
   },
-  signal: async (id, name, value) =>
-    durable({ op: "signal", id: text(id, "the ID"), name: text(name, "the signal's name") }, value),
-  get: async (id) => durable({ op: "get", id: text(id, "the ID") }),
-  cancel: async (id) => durable({ op: "cancel", id: text(id, "the ID") }),
+  async signal(id, name, value, options = undefined) {
+    noOptions(options, "workflows.signal");
+    return durable({ op: "signal", id: text(id, "the ID"), name: text(name, "the signal's name") }, value);
+  },
+  async get(id, options = undefined) {
+    noOptions(options, "workflows.get");
+    return durable({ op: "get", id: text(id, "the ID") });
+  },
+  async cancel(id, options = undefined) {
+    noOptions(options, "workflows.cancel");
+    return durable({ op: "cancel", id: text(id, "the ID") });
+  },
 };
 
 /** @type {typeof import("orama").durableObjects} */
@@ -278,10 +316,15 @@ function checkedPassword(password) {
   return password;
 }
 
-export const hashPassword = async (password) =>
-  decode(host.hash_password(checkedPassword(password)) ?? throwLastError());
-export const checkPassword = async (password, hash) =>
-  host.check_password(checkedPassword(password), text(hash || "", "the hash")) === 1 || unlessFailed(false);
+export async function hashPassword(password, options = undefined) {
+  noOptions(options, "hashPassword");
+  return decode(host.hash_password(checkedPassword(password)) ?? throwLastError());
+}
+
+export async function checkPassword(password, hash, options = undefined) {
+  noOptions(options, "checkPassword");
+  return host.check_password(checkedPassword(password), text(hash || "", "the hash")) === 1 || unlessFailed(false);
+}
 
 /** The fields of `Notification`, and then those that only the HTTP API documents. */
 const NOTIFICATION = [
@@ -290,13 +333,15 @@ const NOTIFICATION = [
 ];
 
 /** @type {typeof import("orama").push} */
-export async function push(user, notification) {
+export async function push(user, notification, options = undefined) {
+  noOptions(options, "push");
   if (!notification) throw invalid(`push takes a notification, not ${described(notification)}`);
   const { pushToken, ...fields } = optionsOf(notification, "push", NOTIFICATION);
   const json = toJson({ ...fields, push_token: pushToken ?? fields.push_token });
   const result = afterWrites().push_send_v2(text(user, "the user"), json);
   const { report, details } = inObject ? await result : result;
   const deliveries = (report.results ?? []).map(({ device_id, ...rest }) => ({ deviceId: device_id, ...rest }));
+  if (report.ok && report.error) throw new OramaError(report.error, "NOT_CONFIGURED");
   if (report.ok) return deliveries;
   const failed = deliveries.find(({ success, unregistered }) => !success && !unregistered);
   const message =

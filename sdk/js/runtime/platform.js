@@ -1,6 +1,6 @@
 // Shared by the parts of the module "orama": error classes, and the errors of host functions.
 import { host } from "orama:native";
-import { decode } from "./bytes.js";
+import { decode, parseJson } from "./bytes.js";
 
 export class OramaError extends Error {
   static {
@@ -95,7 +95,7 @@ export function withReason(problem) {
 }
 
 /** @param {Uint8Array | null} bytes The result of a host function that returns JSON unless it fails. */
-export const parsed = (bytes) => JSON.parse(decode(bytes ?? throwLastError()));
+export const parsed = (bytes) => parseJson(bytes ?? throwLastError());
 export const textOf = (bytes) => (bytes ? decode(bytes) : undefined);
 
 /** A duration for the host: a string such as "3d" as it is, and a number as seconds. */

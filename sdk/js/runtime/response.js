@@ -1,7 +1,7 @@
 // `Response`.
 import { system } from "orama:native";
 import { Body, PLAIN_TEXT, copyContent, extract, setContent } from "./body.js";
-import { tag } from "./bytes.js";
+import { responseJson, tag } from "./bytes.js";
 import { Headers, guarded, headersFrom, listsOf } from "./headers.js";
 import { withPrefix } from "./request.js";
 import { ReadableStream, sized } from "./streams/readable.js";
@@ -127,7 +127,7 @@ export class Response extends Body {
   }
 
   static json(value, init = undefined) {
-    const text = JSON.stringify(value);
+    const text = responseJson(value);
     if (text === undefined) throw new TypeError("Value is not JSON serializable");
     const response = new Response(null, init);
     Response.#fill(response, text, "application/json");

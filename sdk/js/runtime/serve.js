@@ -55,7 +55,8 @@ function disconnected() {
   stopWatching();
   resolved.then(() => {
     disconnect = new DOMException("The client has disconnected", "AbortError");
-    interrupt(disconnect);
+    // Until its stream begins, the handler may be between two writes.
+    if (reader) interrupt(disconnect);
     if (request) abort(request.signal, disconnect);
     // If the abort has already errored the stream, `cancel` rejects with the disconnect error. Ignore that.
     if (reader) waitUntil(reader.cancel(disconnect).catch((error) => isDisconnect(error) || Promise.reject(error)));

@@ -45,8 +45,22 @@ export function joined(items, toText) {
   return text;
 }
 
-const parse = (/** @type {Uint8Array | null} */ bytes) => system.parseEnvelope(bytes ?? throwLastError());
-const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
+/** In a response, a BLOB is base64, as over HTTP. `JSON.stringify` would write an object with a key for each byte. */
+const AS_BASE64 = {
+  /** @this {Uint8Array} */
+  value() {
+    return this.toBase64();
+  },
+};
+const toBytes = (/** @type {{ blob: string }} */ value) =>
+  Object.defineProperty(Uint8Array.fromBase64(value.blob), "toJSON", AS_BASE64);
+
+/** D1's statements follow D1. The others have exact values, and are bound by number. */
+const requestOf = (kind, ops) => (kind === STATEMENTS ? `{"ops":[${ops}]}` : `{"exact_ops":[${ops}]}`);
+/** @param {number} kind @param {Uint8Array | null} bytes */
+export const parse = (kind, bytes) =>
+  system.parseEnvelope(bytes ?? throwLastError(), kind === STATEMENTS ? undefined : toBytes);
+const callBlocking = (kind, ops) => host[BLOCKING[kind]](requestOf(kind, ops));
 
 /**
  * Runs a request, and returns the host's envelope or a promise of it.
@@ -57,7 +71,7 @@ const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
  */
 export function sendSql(kind, ops, access, isDue) {
   // The top level's error must name the caller's line. Unit tests, which have no operations, never leave the top level.
-  if (atTopLevel) return parse(callBlocking(kind, ops));
+  if (atTopLevel) return parse(kind, callBlocking(kind, ops));
   if (inObject && !isDue) return inObject.later(sendSql, kind, ops, access, true);
   if (queue.length >= QUEUED_MAX || queuedSize > QUEUED_SIZE_MAX)
     blockUntil(() => queue.length < QUEUED_MAX && queuedSize <= QUEUED_SIZE_MAX);
@@ -104,7 +118,7 @@ export function startLeading(request) {
     const descriptor = tryStart(request.kind, request.ops);
     if (descriptor === ENDED) {
       dequeue();
-      return parse(host.db_finish());
+      return parse(request.kind, host.db_finish());
     }
     track(descriptor, 1, request.kind, request.ops);
   } else startNext();
@@ -155,7 +169,7 @@ export function advance() {
 
 function tryStart(kind, ops) {
   try {
-    return host.db_start(kind, `{"ops":[${ops}]}`);
+    return host.db_start(kind, requestOf(kind, ops));
   } catch {
     return 0;
   }
@@ -178,7 +192,7 @@ function finishRunning() {
 function settle(count, response) {
   let envelope;
   try {
-    envelope = parse(response());
+    envelope = parse(queue[0].kind, response());
   } catch (error) {
     while (count-- > 0) dequeue().reject(error);
     return;

@@ -1,5 +1,5 @@
 // Builds SQL statements, and serializes their arguments.
-import { described, invalid, isInt64, text } from "./arguments.js";
+import { described, invalid, isInt64, text, typeOf } from "./arguments.js";
 import { bytesOf, isBinary } from "./bytes.js";
 import { jsonEncoder, keepWhole } from "./encoder.js";
 import { OramaError } from "./platform.js";
@@ -43,6 +43,18 @@ function spliced(parts, values) {
   return statement;
 }
 
+/**
+ * Throws for an object that is meant for `:name`, and would be bound to it whole, as JSON.
+ * @param {string} source
+ * @param {unknown} value The statement's only argument.
+ */
+export function rejectNamedArguments(source, value) {
+  if (typeOf(value) !== "Object") return;
+  const code = source.replace(/'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--.*|\/\*.*?\*\//g, " ");
+  if (/(^|[^\w$])[:@$][A-Za-z_]/.test(code))
+    throw invalid("named arguments are not supported; pass the values in order, or write ? for a JSON value");
+}
+
 /** @param {number} at @param {string} problem */
 const rejected = (at, problem) => new OramaError(`args[${at}]${problem}`, "INVALID_ARGUMENT");
 
@@ -56,8 +68,12 @@ const toJson = jsonEncoder(function (key, value) {
 export function argument(value, at) {
   if (Number.isSafeInteger(value)) return `${value}`;
   if (typeof value === "string") return JSON.stringify(value.toWellFormed());
-  // Digits beyond the range of an INTEGER would be read as one.
-  if (Number.isFinite(value)) return Math.abs(value) < 2 ** 63 ? `${value}` : value.toExponential();
+  if (Number.isFinite(value)) {
+    if (!Number.isInteger(value)) return `${value}`;
+    // Digits beyond the range of an INTEGER would be read as one.
+    if (Math.abs(value) >= 2 ** 63) return value.toExponential();
+    throw rejected(at, ` is a number beyond 2^53, which may have been rounded to another row's ID: pass a BigInt`);
+  }
   if (value === null || typeof value === "boolean" || (typeof value === "bigint" && isInt64(value))) return `${value}`;
   if (typeof value !== "object") throw rejected(at, ` is ${described(value)}, which cannot be stored`);
   if (isBinary(value)) return `{"blob":"${bytesOf(value).toBase64()}"}`;

@@ -39,6 +39,10 @@ export class TimerQueue {
     return this.#heap.length > this.#passiveCount;
   }
 
+  values() {
+    return this.#byId.values();
+  }
+
   has(id) {
     return this.#byId.has(id);
   }

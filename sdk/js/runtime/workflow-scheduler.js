@@ -18,6 +18,17 @@ let turns = 0;
 /** Numbers the turn in which I/O or a timer has resumed the workflow's code. It is 0 if the result of a step has. */
 export let resumingTurn = 0;
 let staysForShortWaits = false;
+let beforeTurn = () => {};
+/** @param {() => void} callback Runs before each turn of the event loop. */
+export const onTurn = (callback) => void (beforeTurn = callback);
+/** @type {Scheduler} */
+let current;
+
+/** Fails the run, whatever its code catches. @param {string} message @returns {never} */
+export function abortRun(message) {
+  current.abort(message);
+  throw new NonRetryableError(message);
+}
 
 /** Code for Cloudflare relies on not being replayed after a short wait. */
 export function stayForShortWaits() {
@@ -74,6 +85,7 @@ export class Scheduler {
 
   /** @param {{ order: string[], yield_ms: number }} loaded */
   constructor({ order, yield_ms }) {
+    current = this;
     for (const name of order) this.#order.set(name, this.#order.size);
     this.#recorded = new Array(order.length).fill(undefined);
     this.#yieldAt = system.now() + yield_ms;
@@ -124,6 +136,7 @@ export class Scheduler {
   /** Returns the final report, or undefined if the invocation continues. Call it when `advance` returns false. */
   report() {
     clearTimeout(this.#alarm);
+    beforeTurn();
     resumingTurn = ++turns;
     const [outcome, now] = [this.#outcome, system.now()];
     const polls = this.#polls();

@@ -26,30 +26,15 @@ function detailsOf(error) {
   };
 }
 
-/** @type {string | undefined} The first value of the current result that JSON loses. */
-let loss;
-
 const toJson = jsonEncoder(function (key, value) {
   if (value instanceof Error) return { ...value, ...detailsOf(value), message: value.message };
-  if (value instanceof Map || value instanceof Set) return keepWhole.call(this, key, value);
-  try {
-    return keepWhole.call(this, key, value);
-  } catch (/** @type {any} */ error) {
-    loss ??= error.message;
-    return value;
-  }
+  return keepWhole.call(this, key, value);
 });
 
-/**
- * The step has had its effect, and its result is often unused. So apart from the usual mistakes, a loss is only logged.
- * @param {unknown} result
- */
+/** Throws for a result that JSON would lose. @param {unknown} result */
 export function storedResult(result) {
   if (result instanceof Response) throw invalid("a step cannot store a Response: check it, and return its body");
-  loss = undefined;
-  const text = toJson(result) || "null";
-  if (loss) host.log_warn(`a part of the result is lost, because ${loss}`);
-  return text;
+  return toJson(result) || "null";
 }
 
 /** The payload of `fail`. @param {unknown} error */

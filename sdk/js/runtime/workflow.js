@@ -1,9 +1,10 @@
 // Runs one invocation of a workflow, and gives its handler the `step` object.
 import { system } from "orama:native";
-import { operations } from "./database.js";
+import { noOptions } from "./arguments.js";
+import { AS_EXEC, operations } from "./database.js";
 import { runUntil, settleAll } from "./loop.js";
-import { duration, NonRetryableError } from "./platform.js";
-import { CURRENT_STEP, Scheduler, send } from "./workflow-scheduler.js";
+import { duration } from "./platform.js";
+import { CURRENT_STEP, Scheduler, abortRun, send } from "./workflow-scheduler.js";
 import { json, logged, storedResult } from "./workflow-values.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -30,12 +31,9 @@ function stepsOf(id, scheduler) {
     promise.catch(() => {});
     const context = system.context();
     const outer = context?.get(CURRENT_STEP);
-    if (outer !== undefined) {
-      const message = `step ${json(request.name)} was started inside step ${json(outer)}; steps cannot be nested`;
-      scheduler.abort(message);
-      // Throw to end the outer step, because the aborted run still waits for it.
-      throw new NonRetryableError(message);
-    }
+    // This also ends the outer step, for which the aborted run still waits.
+    if (outer !== undefined)
+      abortRun(`step ${json(request.name)} was started inside step ${json(outer)}; steps cannot be nested`);
     scheduler.add({ request, context, resolve, reject, ...extras });
     return promise;
   }
@@ -51,9 +49,10 @@ function stepsOf(id, scheduler) {
     transaction(name, ...statements) {
       if (statements.some((statement) => typeof statement === "function"))
         throw new TypeError("step.transaction takes statements made with `sql`, not a function");
-      return call({ op: "transaction", name }, { payload: `{"ops":[${operations(statements, "exec")}]}` });
+      return call({ op: "transaction", name }, { payload: `{"exact_ops":[${operations(statements, AS_EXEC)}]}` });
     },
-    sleep(name, time) {
+    sleep(name, time, options = undefined) {
+      noOptions(options, "step.sleep");
       const when = time instanceof Date ? { at: time.toISOString() } : { delay: duration(time) ?? "" };
       return call({ op: "sleep", name, ...when });
     },

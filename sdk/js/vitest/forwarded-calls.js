@@ -16,6 +16,7 @@ export const FORWARDED = /** @type {const} */ ({
   pubsub_publish: "number",
   pubsub_publish_batch: "number",
   storage_delete: "number",
+  storage_delete_unshared: "number",
   storage_get: "bytes",
   storage_put: "bytes",
   storage_size: "number",

@@ -124,6 +124,22 @@ function withClearErrors(functions) {
 const toObject = (/** @type {string[]} */ names, /** @type {unknown[]} */ values) =>
   Object.fromEntries(names.map((name, at) => [name, values[at]]));
 
+/** @param {Uint8Array} bytes @param {Function} [toBytes] */
+function parseEnvelope(bytes, toBytes) {
+  const json = decoder.decode(bytes);
+  if (!toBytes) return JSON.parse(json);
+  const isLarge = (/** @type {string} */ token) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+  const marked = json.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.e+-]+/g, (token) =>
+    isLarge(token) ? `{"integer":"${token}"}` : token,
+  );
+  return JSON.parse(marked, function (_, value) {
+    // A row is in an array, and may have columns of these names.
+    if (Array.isArray(this)) return value;
+    if (value?.integer !== undefined) return BigInt(value.integer);
+    return value?.blob === undefined ? value : toBytes(value);
+  });
+}
+
 export const host = withClearErrors(hostFunctions);
 export const sqlite = withClearErrors({});
 export const system = withClearErrors({
@@ -132,7 +148,8 @@ export const system = withClearErrors({
     strictly && !isUtf8(bytes) ? undefined : decoder.decode(bytes),
   lowerToken: (/** @type {string} */ text) => (/^[\w!#$%&'*+.^`|~-]+$/.test(text) ? text.toLowerCase() : undefined),
   isHeaderValue: (/** @type {string} */ text) => !/[\0\r\n\u0100-\uffff]|^[ \t]|[ \t]$/.test(text),
-  parseEnvelope: (/** @type {Uint8Array} */ bytes) => JSON.parse(decoder.decode(bytes)),
+  parseEnvelope,
+  hasLongInteger: (/** @type {Uint8Array} */ bytes) => /[^\d.]\d{16}/.test(` ${decoder.decode(bytes)}`),
   isPlainObject: (/** @type {unknown} */ value) =>
     typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype,
   stringify: (/** @type {unknown} */ value, /** @type {Function} */ fallback) => fallback(value) ?? "",

@@ -135,7 +135,7 @@ func use(in input) (any, error) {
 	if err := fn.PublishBatch(fn.Message{Topic: "two", Data: "text"}, fn.Message{Topic: "three", Data: []byte{0, 255}}); err != nil {
 		return nil, err
 	}
-	done, err := fn.ExecAndPublish("four", `{"seq":{{seq}}}`, fn.SQL("CREATE TABLE orders (id)"))
+	done, err := fn.ExecAndPublishJSON("four", struct{}{}, fn.SQL("CREATE TABLE orders (id)"))
 	if err != nil {
 		return nil, err
 	}

@@ -134,7 +134,7 @@ fn used(input: Json) -> Outcome {
     publish("one", object! { "id": 7 }.to_string())?;
     publish_batch(&[("two", &b"text"[..]), ("three", &[0, 255])])?;
     let table = ("CREATE TABLE orders (id)", args![]);
-    let done = db::exec_and_publish("four", r#"{"seq":{{seq}}}"#, &[table])?;
+    let done = db::exec_and_publish_json("four", &object! {}, &[table])?;
     invoke_async("uses", object! { "do": "later", "n": 3 }.to_string())?;
     let doubled = invoke("uses", object! { "do": "double", "n": 21 }.to_string())?;
     let missing = invoke("nobody", "").unwrap_err();

@@ -48,7 +48,7 @@ func TestTheNodeAnswers(t *testing.T) {
 	check("storage put from a reader", same == cid, err)
 	part, err := fn.StorageRead(cid, 1, 3)
 	check("storage read", string(part) == "ell", err)
-	check("storage delete", true, fn.StorageDelete(cid))
+	check("storage delete", fn.Code(fn.StorageDelete(cid)) == "CONFLICT", fn.StorageDeleteShared(cid))
 	_, err = fn.StorageSize(cid)
 	check("storage size", fn.Code(err) == "NOT_FOUND", nil)
 

@@ -143,7 +143,9 @@ const flows = {
       await thrown("type", new TypeError("not a card")),
       await step.do("map", () => ({ cards: new Map() })).catch((error) => error),
     ];
-    const stored = await step.do("error", () => [new RangeError("kept"), NaN, { method() {} }]);
+    const stored = await step.do("error", () => [new RangeError("kept")]);
+    const lossy = [Number.NaN, new ArrayBuffer(1), new Blob(["a"]), { method() {} }];
+    for (const [at, value] of lossy.entries()) stored.push(await step.do(`lossy ${at}`, () => [value]).catch(() => "failed"));
     await step.sleep("replay", "200ms");
     const classes = errors.map((error) => [error instanceof OramaError, error instanceof NonRetryableError]);
     return { errors: errors.map(described), classes, stored };

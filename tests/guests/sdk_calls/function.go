@@ -18,6 +18,7 @@ type input struct {
 	fn.Event[json.RawMessage]
 	Call, Name, Other, Type, Value string
 	TTL                            int64
+	Args                           []int64
 	Payload                        json.RawMessage
 }
 
@@ -90,7 +91,10 @@ func perform(in input, value any) (any, error) {
 	result := variable(in.Type)
 	none := map[string]string{"call": "none"}
 	var args []any
-	if in.Type != "" {
+	for _, arg := range in.Args {
+		args = append(args, arg)
+	}
+	if in.Type != "" && args == nil {
 		args = append(args, value)
 	}
 	switch in.Call {
@@ -126,6 +130,8 @@ func perform(in input, value any) (any, error) {
 		return fn.StorageURL(in.Name, "", ttl)
 	case "storage_delete":
 		return nil, fn.StorageDelete(in.Name)
+	case "storage_delete_shared":
+		return nil, fn.StorageDeleteShared(in.Name)
 	case "secret":
 		secret, err := fn.Secret(in.Name)
 		if fn.Code(err) == "NOT_FOUND" {
@@ -196,7 +202,7 @@ func perform(in input, value any) (any, error) {
 	case "db_batch":
 		return nil, fn.DB().Snapshot(fn.Freshness{}, fn.SQL(in.Name, args...))
 	case "exec_and_publish":
-		return discard(fn.ExecAndPublish(in.Other, "{{seq}}", fn.SQL(in.Name, args...)))
+		return discard(fn.ExecAndPublish(in.Other, in.Value, fn.SQL(in.Name, args...)))
 	}
 	return nil, errors.New("unknown call " + in.Call)
 }

@@ -1,6 +1,6 @@
 // Makes the SDK call that its input names, and returns the result or the error. function.go and function.rs do the same.
 import * as orama from "orama";
-import { cache, db, sql, storage, workflows } from "orama";
+import { cache, db, durableObjects, sql, storage, workflows } from "orama";
 
 /** @param {string} digits */
 const integer = (digits) => (Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits));
@@ -18,17 +18,8 @@ function printed(value) {
   return value instanceof Uint8Array ? value.toHex() : String(value);
 }
 
-/** How a type is read. `JSON.parse` would round a large integer. */
-const FORMS = { int: "text", uint: "text", float: "json", text: "text", bytes: "bytes" };
-
-/** The encoder rejects a BigInt in an object, so a program writes its digits itself. @param {unknown} value */
-const exact = (value) => (typeof value === "bigint" ? JSON.rawJSON(`${value}`) : value);
-
-/** @param {string} json */
-const parseExactly = (json) =>
-  JSON.parse(json, (_, value, { source }) =>
-    typeof value === "number" && /^-?\d+$/.test(source) ? integer(source) : value,
-  );
+/** How a type is read. */
+const FORMS = { int: "json", uint: "json", float: "json", text: "text", bytes: "bytes" };
 
 /** @param {Promise<unknown>} call */
 const nothing = (call) => call.then(() => null);
@@ -36,33 +27,38 @@ const nothing = (call) => call.then(() => null);
 function callsOf(input) {
   const { name = "", other = "", type, ttl } = input;
   const value = naturalValue(input);
-  const options = { ...(ttl && { ttl }), ...input.options };
-  const statement = () => (type ? sql(name, value) : sql(name));
+  const options = ttl ? { ttl } : {};
+  const statement = () => sql(name, ...(input.args ?? (type ? [value] : [])));
   const none = { call: "none" };
   return {
     none: () => null,
+    by_name() {
+      const [first, method] = name.split(".");
+      const member = Reflect.get({ ...orama, durableObjects }, first);
+      return (method ? member[method] : member)(...input.args);
+    },
+    row_as_json: async () => JSON.stringify(await db.first(name)),
+    row_into_cache: async () => cache.set("row", await db.first(name)),
     cache_set: () => cache.set(name, value, options),
     cache_set_if_absent: () => cache.setIfAbsent(name, value, options),
     cache_get: () => cache.get(name, FORMS[type]),
     cache_delete: () => cache.delete(name),
     cache_add: () => cache.add(name, type ? value : integer(value), options),
     storage_put: () => storage.put(name, value),
-    storage_get: () => storage.get(name, input.options),
+    storage_get: () => storage.get(name),
     storage_size: () => storage.size(name),
     storage_url: () => storage.url(name, options),
     storage_delete: () => storage.delete(name),
+    storage_delete_shared: () => storage.delete(name, { shared: true }),
     secret: () => orama.secret(name),
     publish: () => orama.publish(name, value),
     publish_batch: () => orama.publishBatch([{ topic: name, data: value }]),
     broadcast: () => orama.broadcast(name, value),
-    async invoke() {
-      const output = await orama.invoke(name, { call: "echo", type, payload: exact(value) }, "text");
-      return type === "float" ? JSON.parse(output) : parseExactly(output);
-    },
+    invoke: () => orama.invoke(name, { call: "echo", type, payload: value }),
     invoke_async: () => orama.invokeAsync(name, none),
-    invoke_later: async () => (await orama.invokeAsync(name, none, { delay: ttl ?? 0, ...input.options })).id,
+    invoke_later: async () => (await orama.invokeAsync(name, none, { delay: ttl ?? 0 })).id,
     cancel_invocation: () => nothing(orama.cancelInvocation(name)),
-    workflow_start: () => nothing(workflows.start(name, none, input.options)),
+    workflow_start: () => nothing(workflows.start(name, none)),
     workflow_get: () => nothing(workflows.get(name)),
     workflow_cancel: () => nothing(workflows.cancel(name)),
     workflow_signal: () => nothing(workflows.signal(name, other)),
@@ -79,21 +75,16 @@ function callsOf(input) {
     set_state: () => orama.setState(name, other, value, options),
     clear_state: () => orama.clearState(name, other),
     states: async () => (await orama.states(name)).length,
-    async db_query() {
-      const [column] = Object.values((await db.first(statement())) ?? {});
-      return type === "bytes" && typeof column === "string" ? Uint8Array.fromBase64(column) : column;
-    },
+    db_query: async () => Object.values((await db.first(statement())) ?? {})[0],
     db_execute: () => nothing(db.exec(statement())),
     db_transaction: () => nothing(db.transaction(statement())),
     db_batch: () => nothing(db.snapshot(statement())),
-    exec_and_publish: () => nothing(db.execAndPublish(other, "{{seq}}", statement())),
+    exec_and_publish: () => nothing(db.execAndPublish(other, input.value ?? "", statement())),
   };
 }
 
-/** @param {string} json */
-async function perform(json) {
-  const input = JSON.parse(json);
-  if (input.call === "echo") return input.type === "float" ? input.payload : exact(parseExactly(json).payload);
+async function perform(input) {
+  if (input.call === "echo") return input.payload;
   try {
     return { ok: printed(await callsOf(input)[input.call]()) };
   } catch (error) {
@@ -102,6 +93,12 @@ async function perform(json) {
 }
 
 export default {
-  fetch: async (request) => Response.json(await perform(await request.text())),
+  async fetch(request) {
+    // `request.json()` would round a large integer, as the standard says.
+    const input = JSON.parse(await request.text(), (_, value, { source }) =>
+      typeof value === "number" && /^-?\d+$/.test(source) ? integer(source) : value,
+    );
+    return Response.json(await perform(input));
+  },
   message: ({ topic, bytes }) => cache.set(`event:${orama.env("LANGUAGE")}:${topic}`, `x${bytes.toHex()}`),
 };

@@ -19,6 +19,7 @@ struct Request {
     kind: String,
     value: String,
     ttl: i64,
+    args: Vec<i64>,
     payload: Value,
 }
 
@@ -157,6 +158,7 @@ fn perform<T: Natural>(request: &Request) -> Result<Option<String>> {
         "storage_size" => storage_size(name).map(some),
         "storage_url" => storage_url(name, None, ttl).map(some),
         "storage_delete" => storage_delete(name).map(none),
+        "storage_delete_shared" => storage_delete_shared(name).map(none),
         "secret" => match secret(name) {
             Err(error) if error.code == "NOT_FOUND" => Ok(None),
             result => result.map(some),
@@ -217,7 +219,10 @@ fn perform<T: Natural>(request: &Request) -> Result<Option<String>> {
         "set_state" => set_state(name, other, value()?.bytes(), ttl).map(none),
         "clear_state" => clear_state(name, other).map(none),
         "states" => Ok(some(states(name)?.len())),
-        _ if request.kind.is_empty() => run_sql::<T>(request, &[]),
+        _ if request.kind.is_empty() || !request.args.is_empty() => {
+            let args = request.args.iter().map(|arg| Arg::from(*arg));
+            run_sql::<T>(request, &Vec::from_iter(args))
+        }
         _ => run_sql::<T>(request, &[value()?.into()]),
     }
 }
@@ -237,7 +242,9 @@ fn run_sql<T: Natural>(request: &Request, args: &[Arg]) -> Result<Option<String>
         "db_execute" => db::exec(sql, args).map(none),
         "db_transaction" => db::transaction(&statements).map(none),
         "db_batch" => db::snapshot(Default::default(), &statements).map(none),
-        "exec_and_publish" => db::exec_and_publish(&request.other, "{}", &statements).map(none),
+        "exec_and_publish" => {
+            db::exec_and_publish(&request.other, &request.value, &statements).map(none)
+        }
         call => panic!("there is no call {call}"),
     }
 }

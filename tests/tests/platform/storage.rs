@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use orama_proto::ErrorCode;
 use orama_proto::api::ClusterStatus;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Node, PATIENCE, Reply, Tenant, setting};
+use orama_tests::{Node, Orama, PATIENCE, Reply, Tenant, http_client, setting};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
@@ -269,4 +269,27 @@ async fn http_api_uploads_pins_serves_and_deletes_files() {
     // Aborted and rejected uploads leave no temporary files.
     let temporary = node.data_dir().join("files/tmp");
     assert_eq!(std::fs::read_dir(temporary).unwrap().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signed_url_does_not_show_the_name_of_another_upload() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&tenant);
+    for (name, is_named) in [
+        ("ada.txt", true),
+        ("ada.txt", true),
+        ("bob.txt", false),
+        ("bob.txt", false),
+    ] {
+        let stored = upload(&tenant, Part::text("form").file_name(name), "true").await;
+        let cid = stored.json()["cid"].take();
+        let url = orama.ok(&["storage", "url", cid.as_str().unwrap()]).await;
+        let file = reply(http_client().get(url.trim())).await.expect(200);
+        assert_eq!(
+            file.header("content-disposition").contains(".txt"),
+            is_named,
+            "{file:?}"
+        );
+    }
 }

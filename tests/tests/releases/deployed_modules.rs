@@ -57,3 +57,25 @@ async fn hyperdrive_asks_for_tls() {
         "postgres://a:b@db.example/c?sslmode=require"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release; `./check --full` runs it"]
+async fn the_go_driver_still_binds_by_number() {
+    const QUERIES: &str = r#"package main
+import ("database/sql"; "fmt"; _ "orama/fn/fnsql")
+func main() {
+    db, _ := sql.Open("orama", "")
+    var text string
+    err := db.QueryRow("SELECT $2 || $1", "a", "b").Scan(&text)
+    fmt.Print(text, " ", err)
+}"#;
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&shop).binary(older_release(LAST_RELEASE));
+    orama.ok(&["function", "init", "app"]).await;
+    let dir = orama.home().join("app");
+    fs::write(dir.join("function.go"), QUERIES).unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let reply = shop.invoke("app", "").await.expect(200);
+    assert_eq!(reply.json()["output"], "ba <nil>");
+}

@@ -81,9 +81,9 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     // Runs one SQL statement.
     import!([waits, last_error] async db_execute(sql: Slice, args: Slice) -> u32 = execute(store)),
     // Runs one [SQL statement](../guides/database.md).
-    import!([waits, in_result: go rust] bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
+    import!([waits, in_result] bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
     // Runs one [SQL statement](../guides/database.md).
-    import!([waits, in_result: go rust] bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
+    import!([waits, in_result] bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
     // Runs [several SQL statements](../guides/database.md).
     import!([waits, in_result: go rust js_blocking] bytes db_transaction(ops: Slice) = transaction(store)),
     // Runs [several SQL statements](../guides/database.md).

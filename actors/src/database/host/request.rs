@@ -122,7 +122,7 @@ impl Request {
                 let sql_caller = sql_caller.with_format(format);
                 Response::Queries(store.query(sql_caller, queries, read, deadline).await)
             }
-            Self::Transaction(TransactionRequest { ops, format }) => {
+            Self::Transaction(TransactionRequest { ops, format, .. }) => {
                 let sql_caller = sql_caller.with_format(format);
                 let kinds = ops.iter().map(|op| op.kind).collect();
                 Response::Transaction(store.execute(sql_caller, ops, deadline).await, kinds)

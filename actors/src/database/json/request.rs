@@ -3,10 +3,12 @@
 //! Unknown fields in a function's request are ignored, like on other Orama servers, so that a function for
 //! another release still works. In a client's request they are rejected. A field that occurs twice is always an
 //! error.
+//!
+//! The SDKs send `exact_ops` in place of `ops`: their parameters are bound by number, and values keep their types.
 
 use std::time::Duration;
 
-use orama_cluster::SqlQuery;
+use orama_cluster::{SqlQuery, number_parameters};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{
     OpKind, ReadLevel, ReadOptions, RowFormat, SqlCode, SqlError, SqlOp, SqlValue,
@@ -16,11 +18,13 @@ use serde_json::value::RawValue;
 use super::fields::{Fields, UnknownFields};
 use super::value::{elements, quote_for_error};
 
-/// `{"ops":[{"kind","sql","args"}],"arrays"}`.
+/// `{"ops":[{"kind","sql","args"}],"arrays","literal"}`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TransactionRequest {
     pub ops: Vec<SqlOp>,
     pub format: RowFormat,
+    /// Whether the message of `exec_and_publish` has no placeholders.
+    pub is_literal: bool,
 }
 
 /// `{"ops":[{"sql","args"}],"consistency","freshness","freshness_strict","arrays"}`.
@@ -37,12 +41,17 @@ pub struct BatchRequest {
 impl TransactionRequest {
     /// Reads the request of a function.
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
-        let fields = Fields::from_request(json, &[&["ops", "arrays"]], UnknownFields::Ignored)?;
-        Self::read(
-            fields.raw("ops"),
-            UnknownFields::Ignored,
-            row_format(&fields)?,
-        )
+        let field_names = &["ops", "exact_ops", "arrays", "literal"];
+        let fields = Fields::from_request(json, &[field_names], UnknownFields::Ignored)?;
+        let (raw, format) = ops_and_format(&fields)?;
+        let mut request = Self::read(raw, UnknownFields::Ignored, format)?;
+        if format == RowFormat::TypedObjects {
+            for op in &mut request.ops {
+                number_parameters(&mut op.sql);
+            }
+        }
+        request.is_literal = fields.flag("literal")?.unwrap_or_default();
+        Ok(request)
     }
 
     /// Reads the `ops` of a client's request.
@@ -76,7 +85,11 @@ impl TransactionRequest {
             let (sql, args) = statement(&fields)?;
             Ok(SqlOp { kind, sql, args })
         })?;
-        Ok(Self { ops, format })
+        Ok(Self {
+            ops,
+            format,
+            is_literal: false,
+        })
     }
 }
 
@@ -86,6 +99,7 @@ impl BatchRequest {
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
         let field_names = &[
             "ops",
+            "exact_ops",
             "consistency",
             "freshness",
             "freshness_strict",
@@ -98,33 +112,40 @@ impl BatchRequest {
             fields.text("freshness")?.as_deref(),
             fields.flag("freshness_strict")?.unwrap_or_default(),
         )?;
-        let queries = ops(fields.raw("ops"), query)?;
+        let (raw, format) = ops_and_format(&fields)?;
+        let is_exact = format == RowFormat::TypedObjects;
+        let queries = ops(raw, |raw, path| query(raw, path, is_exact))?;
         Ok(Self {
             queries,
             read,
             has_level: level.is_some_and(|level| !level.is_empty()),
-            format: row_format(&fields)?,
+            format,
         })
     }
 }
 
-fn row_format(fields: &Fields<'_>) -> Result<RowFormat, SqlError> {
-    Ok(match fields.flag("arrays")? {
-        Some(true) => RowFormat::Arrays,
-        _ => RowFormat::Objects,
+fn ops_and_format<'a>(fields: &Fields<'a>) -> Result<(Option<&'a RawValue>, RowFormat), SqlError> {
+    Ok(match (fields.raw("exact_ops"), fields.flag("arrays")?) {
+        (Some(ops), _) => (Some(ops), RowFormat::TypedObjects),
+        (None, Some(true)) => (fields.raw("ops"), RowFormat::Arrays),
+        (None, _) => (fields.raw("ops"), RowFormat::Objects),
     })
 }
 
-/// Reads `[{"sql","args"}]`.
+/// Reads `[{"sql","args","exact"}]`. Each statement says how it is bound, because D1's can be among the SDK's.
 pub(in crate::database) fn parse_statements(json: &[u8]) -> Result<Vec<SqlQuery>, SqlError> {
     let raw: &RawValue = serde_json::from_slice(json)
         .map_err(|_| SqlError::invalid("the statements are not valid JSON"))?;
-    ops(Some(raw), query)
+    ops(Some(raw), |raw, path| query(raw, path, false))
 }
 
-fn query(raw: &RawValue, path: String) -> Result<SqlQuery, SqlError> {
-    let fields = Fields::from_object(raw, path, &[&["sql", "args"]], UnknownFields::Ignored)?;
-    let (sql, args) = statement(&fields)?;
+fn query(raw: &RawValue, path: String, is_exact: bool) -> Result<SqlQuery, SqlError> {
+    let field_names = &["sql", "args", "exact"];
+    let fields = Fields::from_object(raw, path, &[field_names], UnknownFields::Ignored)?;
+    let (mut sql, args) = statement(&fields)?;
+    if is_exact || fields.flag("exact")? == Some(true) {
+        number_parameters(&mut sql);
+    }
     Ok(SqlQuery { sql, args })
 }
 

@@ -279,6 +279,7 @@ impl ObjectTask {
                 ..Lineage::ROOT
             },
             http_request: None,
+            client: None,
             input: Bytes::new(),
             memory: Some(Arc::clone(&memory)),
             slow_lane: self.invoker.slow_lane(),

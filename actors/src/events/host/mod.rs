@@ -118,7 +118,7 @@ impl Events {
                 caller.sql_caller().with_format(request.format),
             );
             topics
-                .execute_and_publish(publisher(&caller), request.ops, topic, &template, sql)
+                .execute_and_publish(publisher(&caller), request, topic, &template, sql)
                 .await
         });
         self.topics()

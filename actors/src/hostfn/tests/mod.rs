@@ -295,6 +295,7 @@ async fn function_without_its_service_returns_zero() {
     let node = Node::new();
     for (function, result, output) in [
         ("storage_delete", "i32", "\0"),
+        ("storage_delete_unshared", "i32", "\0"),
         ("ephemeral_state_list", "i64", ""),
     ] {
         let outcome = node.run(&caller(function, &["a"], result, 2), b"").await;

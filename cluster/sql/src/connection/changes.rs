@@ -1,6 +1,6 @@
 //! A checksum of the rows that an entry changed. It is equal on replicas that made the same changes.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use orama_proto::sql::SqlRules;
 use rusqlite::types::ValueRef;
@@ -21,7 +21,17 @@ pub(super) struct Changes {
     /// A row could not be read.
     pub(super) lost: bool,
     /// The tables with a changed row, while somebody asks for them.
-    pub(super) tables: Option<BTreeSet<Vec<u8>>>,
+    pub(super) tables: Option<BTreeMap<Vec<u8>, ChangeKinds>>,
+}
+
+/// How the rows of a table were changed, besides inserts.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ChangeKinds {
+    pub(crate) has_deletes: bool,
+    pub(crate) has_updates: bool,
+    /// The same, by triggers and the actions of foreign keys.
+    pub(crate) has_nested_deletes: bool,
+    pub(crate) has_nested_updates: bool,
 }
 
 /// How much of the buffer is kept between two entries.
@@ -59,10 +69,15 @@ impl RowObserver for Changes {
         if change.table == super::STATE_TABLE.as_bytes() {
             return;
         }
-        if let Some(tables) = &mut self.tables
-            && !tables.contains(change.table)
-        {
-            tables.insert(change.table.to_vec());
+        if let Some(tables) = &mut self.tables {
+            let kinds = match tables.get_mut(change.table) {
+                Some(kinds) => kinds,
+                None => tables.entry(change.table.to_vec()).or_default(),
+            };
+            kinds.has_deletes |= change.kind == b'D';
+            kinds.has_updates |= change.kind == b'U';
+            kinds.has_nested_deletes |= change.kind == b'D' && change.is_nested;
+            kinds.has_nested_updates |= change.kind == b'U' && change.is_nested;
         }
         let (old_rowid, new_rowid) = match self.rules {
             SqlRules::First => (change.old_rowid, change.new_rowid),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::changes::ChangeKinds;
 use super::{Connection, Failure, Mode};
 
 /// A table, a view or a trigger.
@@ -31,13 +32,51 @@ impl Connection {
     }
 
     /// Runs `work`, and returns the names of the tables in which it changed a row.
-    pub(crate) fn changed_tables<T>(&self, work: impl FnOnce() -> T) -> (T, BTreeSet<Vec<u8>>) {
-        self.changes.lock().tables = Some(BTreeSet::new());
+    pub(crate) fn changed_tables<T>(
+        &self,
+        work: impl FnOnce() -> T,
+    ) -> (T, BTreeMap<Vec<u8>, ChangeKinds>) {
+        self.changes.lock().tables = Some(BTreeMap::new());
         let result = work();
         (
             result,
             self.changes.lock().tables.take().unwrap_or_default(),
         )
+    }
+
+    /// The first of these tables whose changes can be the action of a foreign key to one of them.
+    pub(crate) fn cascaded_table(
+        &self,
+        changed: &BTreeMap<Vec<u8>, ChangeKinds>,
+    ) -> Result<Option<String>, Failure> {
+        if !changed
+            .values()
+            .any(|it| it.has_nested_deletes || it.has_nested_updates)
+        {
+            return Ok(None);
+        }
+        let sql = "SELECT child.name, parent.name, f.on_delete, f.on_update
+            FROM main.sqlite_schema AS child, pragma_foreign_key_list(child.name) AS f, main.sqlite_schema AS parent
+            WHERE child.type = 'table' AND parent.type = 'table' AND parent.name = f.\"table\" COLLATE NOCASE
+            ORDER BY child.name";
+        let kinds_of = |table: &str| changed.get(table.as_bytes()).copied().unwrap_or_default();
+        let mut found = None;
+        self.each_internal_row(sql, |row| {
+            let table: String = row.get(0)?;
+            let child = kinds_of(&table);
+            let parent = kinds_of(&row.get::<_, String>(1)?);
+            let on_delete: String = row.get(2)?;
+            let on_update: String = row.get(3)?;
+            let follows_delete = on_delete == "CASCADE" && child.has_nested_deletes
+                || on_delete.starts_with("SET") && child.has_nested_updates;
+            let follows_update = (on_update == "CASCADE" || on_update.starts_with("SET"))
+                && child.has_nested_updates;
+            if parent.has_deletes && follows_delete || parent.has_updates && follows_update {
+                found = Some(table);
+            }
+            Ok(found.is_none())
+        })?;
+        Ok(found)
     }
 
     /// Runs `work`, and returns the tables that its statements read, in lower case. A cached statement reports none, so

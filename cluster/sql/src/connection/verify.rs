@@ -47,6 +47,7 @@ impl Connection {
                 let values = (0..columns).map(|column| row.get_ref(column));
                 self.changes.lock().row(&RowChange {
                     kind: b'I',
+                    is_nested: false,
                     table: table.as_bytes(),
                     old_rowid: 0,
                     new_rowid: 0,

@@ -76,7 +76,7 @@ pub(crate) fn inserts_document(sql: &str) -> bool {
 }
 
 /// The table or view that `content=` names in a CREATE VIRTUAL TABLE.
-pub(crate) fn external_content(sql: &str) -> Option<String> {
+pub fn external_content(sql: &str) -> Option<String> {
     let mut tokens = Tokens(sql.as_bytes());
     let mut is_option = false;
     loop {

@@ -23,6 +23,8 @@ pub(crate) trait RowObserver: Send + 'static {
 pub(crate) struct RowChange<'a> {
     /// `I`, `U` or `D`.
     pub(crate) kind: u8,
+    /// Whether a trigger or the action of a foreign key makes it.
+    pub(crate) is_nested: bool,
     pub(crate) table: &'a [u8],
     /// Of tables WITHOUT ROWID both are 0.
     pub(crate) old_rowid: i64,
@@ -97,6 +99,8 @@ unsafe extern "C" fn changed(
         };
         observer.row(&RowChange {
             kind,
+            // SAFETY: we are inside the callback.
+            is_nested: unsafe { ffi::sqlite3_preupdate_depth(db) } > 0,
             // SAFETY: the name of a table, valid during the callback.
             table: unsafe { CStr::from_ptr(table) }.to_bytes(),
             old_rowid,

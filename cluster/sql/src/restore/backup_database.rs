@@ -87,7 +87,9 @@ impl BackupDatabase {
         if !self.sqlite.table_exists(None, "_orama_files")? {
             return Ok(Vec::new());
         }
-        let select = "SELECT cid, name, bytes, ends IS NULL FROM _orama_files";
+        // The largest time marks a pinned file that several uploads have stored.
+        let select =
+            "SELECT cid, name, bytes, ends IS NULL OR ends = 9223372036854775807 FROM _orama_files";
         let mut select = self.sqlite.prepare(select)?;
         let mut files = select
             .query_map([], |row| {

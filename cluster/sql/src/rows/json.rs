@@ -11,10 +11,12 @@ use rusqlite::types::ValueRef;
 /// Writes the rows of one statement.
 pub(super) enum Encoder {
     /// The columns' names, ready to be written before each value.
-    Objects(Vec<Vec<u8>>),
-    /// The number of columns, and the writer of a value.
-    Arrays(usize, fn(&mut Vec<u8>, ValueRef<'_>)),
+    Objects(Vec<Vec<u8>>, WriteValue),
+    /// The number of columns.
+    Arrays(usize, WriteValue),
 }
+
+type WriteValue = fn(&mut Vec<u8>, ValueRef<'_>);
 
 impl Encoder {
     pub(super) fn new(format: RowFormat, columns: &[String]) -> Self {
@@ -25,8 +27,10 @@ impl Encoder {
             key.push(b':');
             key
         };
+        let keys = || columns.iter().enumerate().map(key).collect();
         match format {
-            RowFormat::Objects => Self::Objects(columns.iter().enumerate().map(key).collect()),
+            RowFormat::Objects => Self::Objects(keys(), value),
+            RowFormat::TypedObjects => Self::Objects(keys(), exact_value),
             RowFormat::Arrays => Self::Arrays(columns.len(), typed_value),
             RowFormat::TypedArrays => Self::Arrays(columns.len(), exact_value),
         }
@@ -40,10 +44,10 @@ impl Encoder {
         max: usize,
     ) -> rusqlite::Result<bool> {
         match self {
-            Self::Objects(keys) => {
+            Self::Objects(keys, write) => {
                 for (at, key) in keys.iter().enumerate() {
                     out.extend_from_slice(key);
-                    value(out, row.get_ref(at)?);
+                    write(out, row.get_ref(at)?);
                     if out.len() > max {
                         return Ok(false);
                     }

@@ -9,7 +9,7 @@ use orama_proto::sql::{SqlCode, SqlError};
 
 use crate::authorizer::FirstWord;
 use crate::connection::{Connection, Failure};
-use crate::error_kind::CASCADING_DROP;
+use crate::error_kind::{CASCADE, CASCADING_DROP};
 
 /// A table in which a `DROP TABLE` has changed rows.
 struct Affected {
@@ -21,6 +21,8 @@ struct Affected {
 
 #[derive(Default)]
 pub(super) struct DropGuard {
+    /// Whether no other statement may run the action of a foreign key either.
+    rejects_cascades: bool,
     /// The affected tables that still exist, by root page.
     affected: BTreeMap<i64, Affected>,
     /// The first affected table that a later statement has read.
@@ -28,6 +30,13 @@ pub(super) struct DropGuard {
 }
 
 impl DropGuard {
+    pub(super) fn new(rejects_cascades: bool) -> Self {
+        Self {
+            rejects_cascades,
+            ..Self::default()
+        }
+    }
+
     /// Runs the statement at position `at`.
     pub(super) fn watch<T>(
         &mut self,
@@ -37,11 +46,32 @@ impl DropGuard {
         run: impl FnOnce() -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let word = FirstWord::first(sql);
+        if !self.rejects_cascades || word == Some(FirstWord::Drop) {
+            return self.watch_drops(conn, at, word, run);
+        }
+        let (result, changed) = conn.changed_tables(|| self.watch_drops(conn, at, word, run));
+        let done = result?;
+        match conn.cascaded_table(&changed)? {
+            Some(table) => {
+                let message = format!("{CASCADE}: {table}");
+                Err(SqlError::new(SqlCode::ConstraintViolation, message).into())
+            }
+            None => Ok(done),
+        }
+    }
+
+    fn watch_drops<T>(
+        &mut self,
+        conn: &Connection,
+        at: usize,
+        word: Option<FirstWord>,
+        run: impl FnOnce() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         if word == Some(FirstWord::Drop) {
             let (result, changed) = conn.changed_tables(run);
             let done = result?;
             for (root_page, name) in self.follow_schema(conn)? {
-                if changed.contains(name.as_bytes()) {
+                if changed.contains_key(name.as_bytes()) {
                     self.affected.entry(root_page).or_insert(Affected {
                         dropped_at: at,
                         name_then: name.clone(),

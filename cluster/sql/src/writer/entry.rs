@@ -167,7 +167,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
     let mut drop_guard = checks
         .migration
         .filter(|checks| !checks.allows_data_loss)
-        .map(|_| DropGuard::default());
+        .map(|checks| DropGuard::new(checks.rejects_cascades));
     if rules < SqlRules::Sessions && keys_off_position(ops, rules).is_some() {
         conn.enforce_foreign_keys(false)?;
     }

@@ -112,7 +112,7 @@ fn set_picture(owner: &str, id: &str, kind: &str, picture: &[u8]) -> ApiResult<(
 fn forget_picture(cid: Option<String>) -> ApiResult<()> {
     let Some(cid) = cid else { return Ok(()) };
     if db::query("SELECT 1 FROM items WHERE picture = ?", args![&cid])?.is_empty() {
-        orama_fn::storage_delete(&cid)?;
+        orama_fn::storage_delete_shared(&cid)?;
     }
     Ok(())
 }

@@ -145,7 +145,7 @@ const GO: Template = Template {
         WASM_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
-        "array_rows.go" "cache.go" "context.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go" "errors.go"
+        "cache.go" "context.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go" "errors.go"
         "fn.go" "fnslog/fnslog.go" "fnsql/fnsql.go" "fnsql/parameters.go" "fnsql/transaction.go" "fntest/fntest.go"
         "fntest/host.go" "fntest/http.go" "go.mod" "goroutines_go.go" "goroutines_tinygo.go" "host_node.go"
         "host_other.go" "host_wasm.go" "http.go" "httpclient/default_transport_wasm.go" "httpclient/host_other.go"

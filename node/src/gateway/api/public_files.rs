@@ -49,8 +49,12 @@ impl Api {
         checked.map_err(storage::api_error)?;
         self.check_metadata_is_current()?;
         let opened = storage.open(caller(call, &namespace), cid).await;
-        let (record, file) = opened.map_err(storage::api_error)?;
+        let (mut record, file) = opened.map_err(storage::api_error)?;
         storage.record_read(&namespace, &record);
+        // The name may be another user's.
+        if record.has_several_names() {
+            record.name.clear();
+        }
 
         let cache_control = match until.map(|until| until.saturating_sub(Timestamp::now().secs())) {
             None => "public, max-age=31536000, immutable".to_owned(),

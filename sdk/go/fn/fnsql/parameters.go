@@ -11,7 +11,7 @@ import (
 	"orama/fn"
 )
 
-// bind puts the arguments into the order in which SQLite numbers the parameters, since the node binds by position.
+// bind puts named arguments into the order in which SQLite numbers the parameters, since the node knows no names.
 func bind(query string, args []driver.NamedValue) (fn.Statement, error) {
 	values := make([]any, len(args))
 	hasNames := false
@@ -23,14 +23,14 @@ func bind(query string, args []driver.NamedValue) (fn.Statement, error) {
 		}
 		hasNames = hasNames || arg.Name != ""
 	}
-	if !hasNames && !strings.Contains(query, "$") {
+	if !hasNames {
 		return fn.SQL(query, values...), nil
 	}
 	names := parameterNames(query)
 	ordered := make([]any, len(names))
 	isUsed := make([]bool, len(args))
 	for index, name := range names {
-		position := argumentFor(name, index, args, hasNames)
+		position := argumentFor(name, index, args)
 		if position < 0 || position >= len(args) {
 			return fn.Statement{}, fmt.Errorf("fnsql: there is no argument for parameter %d (%s)", index+1, name)
 		}
@@ -44,12 +44,8 @@ func bind(query string, args []driver.NamedValue) (fn.Statement, error) {
 }
 
 // argumentFor returns the position of a parameter's argument, or -1.
-func argumentFor(name string, index int, args []driver.NamedValue, hasNames bool) int {
-	// SQLite takes $2 for a name, and numbers it by its first use.
-	if number, err := strconv.Atoi(name[1:]); err == nil && name[0] == '$' {
-		return number - 1
-	}
-	if hasNames && name != "?" {
+func argumentFor(name string, index int, args []driver.NamedValue) int {
+	if name != "?" {
 		return slices.IndexFunc(args, func(arg driver.NamedValue) bool { return arg.Name == name[1:] })
 	}
 	if index < len(args) && args[index].Name != "" {
@@ -67,11 +63,11 @@ func parameterNames(query string) (names []string) {
 	for rest := query; rest != ""; {
 		token := rest[:tokenLength(rest)]
 		rest = rest[len(token):]
+		number, notNumbered := strconv.Atoi(token[1:])
 		switch {
 		case token == "?":
 			names = append(names, token)
-		case token[0] == '?':
-			number, _ := strconv.Atoi(token[1:])
+		case strings.Contains("?:@$", token[:1]) && notNumbered == nil:
 			for len(names) < min(number, parameterMax) {
 				names = append(names, "?")
 			}

@@ -122,7 +122,7 @@ impl Row {
         })
     }
 
-    /// The row as an object.
+    /// The row as an object. A BLOB is `{"blob":"BASE64"}`.
     pub fn json(&self) -> &Json {
         &self.0
     }
@@ -145,28 +145,43 @@ macro_rules! column {
 }
 
 column! {
-    i8 => |value: &Json| value.as_i64()?.try_into().ok();
-    i16 => |value: &Json| value.as_i64()?.try_into().ok();
-    i32 => |value: &Json| value.as_i64()?.try_into().ok();
-    i64 => Json::as_i64;
-    isize => |value: &Json| value.as_i64()?.try_into().ok();
-    u8 => |value: &Json| value.as_i64()?.try_into().ok();
-    u16 => |value: &Json| value.as_i64()?.try_into().ok();
-    u32 => |value: &Json| value.as_i64()?.try_into().ok();
-    u64 => |value: &Json| value.as_i64()?.try_into().ok();
-    usize => |value: &Json| value.as_i64()?.try_into().ok();
+    i8 => |value: &Json| integer(value)?.try_into().ok();
+    i16 => |value: &Json| integer(value)?.try_into().ok();
+    i32 => |value: &Json| integer(value)?.try_into().ok();
+    i64 => integer;
+    isize => |value: &Json| integer(value)?.try_into().ok();
+    u8 => |value: &Json| integer(value)?.try_into().ok();
+    u16 => |value: &Json| integer(value)?.try_into().ok();
+    u32 => |value: &Json| integer(value)?.try_into().ok();
+    u64 => |value: &Json| integer(value)?.try_into().ok();
+    usize => |value: &Json| integer(value)?.try_into().ok();
     f32 => to_f32;
     f64 => Json::as_f64;
-    bool => |value: &Json| match value.as_i64() {
+    bool => |value: &Json| match integer(value) {
         Some(0) => Some(false),
         Some(1) => Some(true),
         _ => None,
     };
-    String => |value: &Json| value.as_str().map(str::to_owned);
-    // A BLOB.
-    Vec<u8> => |value: &Json| base64::decode(value.as_str()?);
+    String => |value: &Json| String::from_utf8(bytes(value)?).ok();
+    Vec<u8> => bytes;
     // A text that is JSON.
-    Json => |value: &Json| Json::parse(value.as_str()?.as_bytes()).ok();
+    Json => |value: &Json| Json::parse(&bytes(value)?).ok();
+}
+
+/// An INTEGER, or a whole REAL such as a result of `round()`.
+pub(crate) fn integer(value: &Json) -> Option<i64> {
+    match *value {
+        Json::Real(real) if real.fract() == 0.0 && real.abs() < 2f64.powi(63) => Some(real as i64),
+        _ => value.as_i64(),
+    }
+}
+
+/// The bytes of a text or a BLOB.
+pub(crate) fn bytes(value: &Json) -> Option<Vec<u8>> {
+    match value.as_str() {
+        Some(text) => Some(text.into()),
+        None => base64::decode(value["blob"].as_str()?),
+    }
 }
 
 impl<T: FromColumn> FromColumn for Option<T> {
@@ -191,15 +206,14 @@ pub struct Done {
 
 /// Runs a read-only statement and returns its rows.
 pub fn query(sql: &str, args: &[Arg]) -> Result<Vec<Row>> {
-    let args = list("query", args)?;
-    let response = envelope("query", call!(db_query_v2(sql, args)))?;
-    Ok(statement_result(&response)?.rows)
+    let ops = operations("query", "", &[(sql, args)])?;
+    Ok(only_result("query", call!(db_query_batch(ops)))?.rows)
 }
 
 /// Runs a write statement, such as INSERT, UPDATE, DELETE or CREATE TABLE.
 pub fn exec(sql: &str, args: &[Arg]) -> Result<Done> {
-    let args = list("exec", args)?;
-    statement_result(&envelope("exec", call!(db_execute_v2(sql, args)))?)
+    let ops = operations("exec", WRITES, &[(sql, args)])?;
+    only_result("exec", call!(db_transaction(ops)))
 }
 
 /// Runs the statements in order, atomically. Queries see the writes of earlier statements.
@@ -280,19 +294,22 @@ pub fn snapshot<A: AsRef<[Arg]>>(
 pub struct Committed {
     /// The result of each statement.
     pub results: Vec<Done>,
-    /// The sequence number that replaced `{{seq}}` in the message. It increases with each call.
+    /// A number that increases with each call.
     pub seq: i64,
 }
 
-/// Runs the statements like [`transaction`] and publishes a message atomically with the commit. In the message,
-/// `{{seq}}` is replaced with an increasing sequence number. For users' text, use [`exec_and_publish_json`].
+/// Runs the statements like [`transaction`] and publishes a message atomically with the commit.
 pub fn exec_and_publish<A: AsRef<[Arg]>>(
     topic: &str,
     message: impl AsRef<[u8]>,
     statements: &[(&str, A)],
 ) -> Result<Committed> {
     let ops = operations("exec and publish", WRITES, statements)?;
-    let message = message.as_ref();
+    let request = format!(r#"{{"literal":true,{}"#, &ops[1..]);
+    commit_and_publish(&request, topic, message.as_ref())
+}
+
+fn commit_and_publish(ops: &str, topic: &str, message: &[u8]) -> Result<Committed> {
     let response = envelope(
         "exec and publish",
         call!(exec_and_publish(ops, topic, message)),
@@ -312,7 +329,7 @@ pub fn exec_and_publish<A: AsRef<[Arg]>>(
     })
 }
 
-/// Like [`exec_and_publish`] for a JSON object. It sets the field `seq` to the sequence number, and changes no text.
+/// Like [`exec_and_publish`] for a JSON object. It sets the field `seq` to the sequence number.
 pub fn exec_and_publish_json<A: AsRef<[Arg]>>(
     topic: &str,
     message: &Json,
@@ -327,10 +344,12 @@ pub fn exec_and_publish_json<A: AsRef<[Arg]>>(
     let mut template = String::from("{");
     for (name, value) in fields.iter().filter(|(name, _)| name != "seq") {
         let value = value.encode_for("exec and publish")?;
-        // In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
+        // The node replaces each `{{seq}}`. In JSON, one can only be part of a string, where an escape means the same.
         template += &format!("{}:{value},", Json::from(name)).replace("{{seq}}", r"{\u007bseq}}");
     }
-    exec_and_publish(topic, template + r#""seq":{{seq}}}"#, statements)
+    template += r#""seq":{{seq}}}"#;
+    let ops = operations("exec and publish", WRITES, statements)?;
+    commit_and_publish(&ops, topic, template.as_bytes())
 }
 
 /// The kind of a statement that may both read and write.
@@ -347,7 +366,7 @@ pub(crate) fn operations<A: AsRef<[Arg]>>(
         Ok(format!(r#"{{{kind}"sql":{sql},"args":{args}}}"#))
     };
     let ops = statements.iter().map(op).collect::<Result<Vec<_>>>()?;
-    Ok(format!(r#"{{"ops":[{}]}}"#, ops.join(",")))
+    Ok(format!(r#"{{"exact_ops":[{}]}}"#, ops.join(",")))
 }
 
 /// Decodes a response, which may be an error.
@@ -356,19 +375,30 @@ fn envelope(call: &str, result: u64) -> Result<Json> {
     check_error(call, &response).map(|()| response)
 }
 
-/// The error in a response or in one of its results.
+/// Decodes the response to a request with one statement.
+fn only_result(call: &str, result: u64) -> Result<Done> {
+    let response = take_json(call, result)?;
+    error_in(call, &response)?;
+    error_in(call, &response["results"][0])?;
+    statement_result(&response["results"][0])
+}
+
+/// The error in a response or in one of its results, with the number of the statement that has failed.
 pub(crate) fn check_error(call: &str, response: &Json) -> Result<()> {
+    match response["failed_index"].as_i64() {
+        Some(index) => error_in(&format!("{call}, statement {}", index + 1), response),
+        None => error_in(call, response),
+    }
+}
+
+fn error_in(call: &str, response: &Json) -> Result<()> {
     let Some(problem) = response["error"].as_str() else {
         return Ok(());
-    };
-    let call = match response["failed_index"].as_i64() {
-        Some(index) => format!("{call}, statement {}", index + 1),
-        None => call.to_owned(),
     };
     Err(Error {
         code: response["code"].as_str().unwrap_or_default().to_owned(),
         outcome_unknown: response["outcome_unknown"] == Json::Bool(true),
-        ..Error::new(&call, problem)
+        ..Error::new(call, problem)
     })
 }
 
@@ -419,7 +449,7 @@ mod tests {
 
     #[test]
     fn columns_convert_to_the_requested_type() {
-        let response = br#"{"rows":[{"id":9007199254740993,"ok":1,"photo":"AP8=","none":null,"tags":"[\"a\"]","real":2}]}"#;
+        let response = br#"{"rows":[{"id":9007199254740993,"ok":1,"photo":{"blob":"AP8="},"hex":"deadbeef","none":null,"tags":"[\"a\"]","real":2.0}]}"#;
         let rows = statement_result(&Json::parse(response).unwrap())
             .unwrap()
             .rows;
@@ -428,6 +458,9 @@ mod tests {
         assert_eq!(row.get("ok"), Ok(true));
         assert_eq!((row.get("ok"), row.get("real")), (Ok(1usize), Ok(2.0f32)));
         assert_eq!(row.get("photo"), Ok(vec![0u8, 255]));
+        assert!(row.get::<String>("photo").is_err());
+        assert_eq!(row.get("hex"), Ok(b"deadbeef".to_vec()));
+        assert_eq!(row.get("real"), Ok(2));
         assert_eq!(row.get("none"), Ok(None::<String>));
         assert_eq!(row.get("tags"), Ok(Json::from(vec!["a"])));
         assert_eq!(row.get("real"), Ok(2.0));

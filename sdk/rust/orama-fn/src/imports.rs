@@ -9,9 +9,7 @@ host_functions! {
     fn cache_put_if_absent(key: *const u8, key_len: usize, value: *const u8, value_len: usize, ttl: i64) -> u32;
     fn check_event();
     fn check_password(password: *const u8, password_len: usize, hash: *const u8, hash_len: usize) -> u32;
-    fn db_execute_v2(sql: *const u8, sql_len: usize, args: *const u8, args_len: usize) -> u64;
     fn db_query_batch(ops: *const u8, ops_len: usize) -> u64;
-    fn db_query_v2(sql: *const u8, sql_len: usize, args: *const u8, args_len: usize) -> u64;
     fn db_transaction(ops: *const u8, ops_len: usize) -> u64;
     fn durable_abort(message: *const u8, message_len: usize);
     fn durable_body_start(event: u32) -> u32;
@@ -71,6 +69,7 @@ host_functions! {
     fn push_send_v2(user: *const u8, user_len: usize, message: *const u8, message_len: usize) -> u64;
     fn set_http_response(status: u32, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u32;
     fn storage_delete(cid: *const u8, cid_len: usize) -> u32;
+    fn storage_delete_unshared(cid: *const u8, cid_len: usize) -> u32;
     fn storage_get(cid: *const u8, cid_len: usize, from: i64, length: i64) -> u64;
     fn storage_put(name: *const u8, name_len: usize, content: *const u8, content_len: usize) -> u64;
     fn storage_size(cid: *const u8, cid_len: usize) -> i64;

@@ -188,7 +188,8 @@ pub fn invoke_async(name: &str, input: impl AsRef<[u8]>) -> Result<()> {
     check_success("invoke", call!(function_invoke_async(name, input)))
 }
 
-/// Sends a push notification to all devices of a user, and returns the delivery result for each.
+/// Sends a push notification to all devices of a user, and returns the delivery result for each. Without a push
+/// service, the error has the code `NOT_CONFIGURED`.
 ///
 /// ```no_run
 /// # use orama_fn::{object, push};
@@ -203,7 +204,10 @@ pub fn push(user: &str, notification: &Json) -> Result<Json> {
 /// Decodes the result of `push_send_v2`.
 fn parse_deliveries(report: &Json) -> Result<Json> {
     if report["ok"] == Json::Bool(true) {
-        return Ok(report["results"].clone());
+        return match report["error"].as_str() {
+            Some(problem) => Err(Error::with_code("push", "NOT_CONFIGURED", problem)),
+            None => Ok(report["results"].clone()),
+        };
     }
     let json_true = Json::Bool(true);
     let failed_device = report["results"]

@@ -100,8 +100,14 @@ pub fn storage_url(cid: &str, content_type: Option<&str>, ttl: Option<Duration>)
     take_text("storage url", call!(storage_url(cid, kind; seconds(ttl))))
 }
 
-/// Removes a file from the namespace. A missing file is not an error.
+/// Removes a file from the namespace. A missing file is not an error. If the same bytes were stored more than once, it
+/// fails with the code `CONFLICT`, because another upload may still need them.
 pub fn storage_delete(cid: &str) -> Result<()> {
+    check_success("storage delete", call!(storage_delete_unshared(cid)))
+}
+
+/// Removes a file for all who have stored it. Call it once no row refers to the file.
+pub fn storage_delete_shared(cid: &str) -> Result<()> {
     check_success("storage delete", call!(storage_delete(cid)))
 }
 

@@ -1,4 +1,4 @@
-import { deepStrictEqual, doesNotMatch, match, throws } from "node:assert/strict";
+import { deepStrictEqual, match, throws } from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import { getJson, ORAMA, onWorkerd, orama, project } from "./harness.mjs";
 
@@ -11,10 +11,10 @@ match(orama(dir, "workflow", "show", "flow:retries"), /linear #attempt 3/);
 const start = (workflow, params) =>
   orama(dir, "workflow", "start", "app", "--wait", "--data", JSON.stringify({ workflow, params }));
 match(start("other", "by hand"), /by hand/);
-start("flow", { run: "branches" });
+const { status, error } = await getJson(ORAMA, "/branches");
+deepStrictEqual(status, "errored");
+match(error.message, /step "quote" is called again/);
 const logs = () => orama(dir, "function", "logs", "app", "--limit", "500");
-while (!logs().includes('branches call step "quote"')) await setTimeout(100);
-doesNotMatch(logs(), /branches call step "invoice"/);
 throws(() => start("other", { $clone: ["Promise", ["Function", "globalThis.marker = 1"]] }), /unknown class/);
 match(start("flow", { run: "stays" }), /^3$/m);
 

@@ -99,7 +99,7 @@ async fn replay_keeps_the_order_and_details_of_results() {
             ["TypeError", "INVALID_ARGUMENT", map],
         ],
         "classes": [[true, true], [true, false], [true, false]],
-        "stored": [{"name": "RangeError", "message": "kept"}, null, {}],
+        "stored": [{"name": "RangeError", "message": "kept"}, "failed", "failed", "failed", "failed"],
     });
     assert_eq!(shop.run("values", "completed").await["output"], expected);
 }

@@ -2,11 +2,11 @@
 
 use futures::future::join_all;
 use orama_tests::cluster::{Cluster, Outage};
+use orama_tests::eventually;
 use orama_tests::sql::Database;
-use orama_tests::{await_record, eventually};
 use serde_json::{Value, json};
 
-use super::table::{Row, STORED_FILE, UnknownOption, WithoutQuorum, rows};
+use super::table::{Row, STORED_FILE, WithoutQuorum, rows};
 use super::{Functions, LANGUAGES};
 
 /// The rows, with the ID of a file that exists.
@@ -35,11 +35,6 @@ pub(super) async fn refusals(functions: &mut Functions) {
         let input = row.input(changes);
         for language in LANGUAGES {
             let output = functions.call(language, &input).await;
-            if (row.call, language) == ("cache_get", "js") {
-                // It reports no failure, and such a key cannot have been set.
-                functions.check(output == json!({"ok": null}), language, &input, &output);
-                continue;
-            }
             let has_code = match (row.call, language) {
                 // The Fetch standard has no codes.
                 ("fetch", "js") => true,
@@ -51,29 +46,13 @@ pub(super) async fn refusals(functions: &mut Functions) {
     }
 }
 
-/// Go and Rust have structs of options, which their compilers check.
-pub(super) async fn unknown_options(functions: &mut Functions) {
-    for row in rows_with_file(functions).await {
-        let input = row.input(&json!({"options": {"expiresIn": 60}}));
-        match row.unknown_option {
-            UnknownOption::NoOptions => {}
-            UnknownOption::Throws => {
-                let output = functions.call("js", &input).await;
-                let holds = output["code"] == "INVALID_ARGUMENT"
-                    && output.to_string().contains("expiresIn");
-                functions.check(holds, "js", &input, &output);
-            }
-            UnknownOption::Warns => {
-                let reply = functions.tenant.invoke("js", input.to_string()).await;
-                let record = await_record(&functions.tenant, "js", &reply.request_id()).await;
-                let is_logged = record
-                    .wasm_logs
-                    .iter()
-                    .any(|line| line.message.contains("expiresIn"));
-                let output = reply.json();
-                functions.check(is_logged && output["ok"].is_string(), "js", &input, &output);
-            }
-        }
+/// A notification that no service can deliver is no success.
+pub(super) async fn push_without_a_provider(functions: &mut Functions) {
+    let input = json!({"call": "push", "name": "ada", "type": "text", "value": "Hello"});
+    for language in LANGUAGES {
+        let output = functions.call(language, &input).await;
+        let holds = output["code"] == "NOT_CONFIGURED" && has_cause(&output);
+        functions.check(holds, language, &input, &output);
     }
 }
 
@@ -163,10 +142,8 @@ pub(super) async fn outage(functions: &mut Functions, cluster: &mut Cluster) {
         let input = row.input(&json!({}));
         let outputs = join_all(LANGUAGES.map(|language| functions.call(language, &input))).await;
         for (language, output) in LANGUAGES.into_iter().zip(outputs) {
-            let holds = match (row.without_quorum, row.call, language) {
-                // The one exception, on which programs rely.
-                (_, "cache_get", "js") => output == json!({"ok": null}),
-                (WithoutQuorum::Works, ..) => output.get("ok").is_some(),
+            let holds = match row.without_quorum {
+                WithoutQuorum::Works => output.get("ok").is_some(),
                 // Scheduled invocations and workflows have the codes of the HTTP API.
                 _ if row.is_durable_request() => output["code"] == "SERVICE_UNAVAILABLE",
                 _ => output["code"] == "UNAVAILABLE" && has_cause(&output),

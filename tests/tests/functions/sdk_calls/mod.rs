@@ -3,6 +3,8 @@
 //! One function per language, in `tests/guests/sdk_calls`, makes the call that its input names.
 
 mod failures;
+mod options;
+mod parameters;
 mod table;
 mod values;
 
@@ -110,12 +112,18 @@ async fn no_failure_looks_like_a_result_and_no_value_changes() {
     let mut functions = Functions::deploy(cluster.node(0).tenant("shop").await).await;
 
     failures::refusals(&mut functions).await;
-    failures::unknown_options(&mut functions).await;
+    failures::push_without_a_provider(&mut functions).await;
+    options::unknown_options(&mut functions).await;
+    parameters::by_number(&mut functions).await;
     failures::negative_durations(&mut functions).await;
     values::absent_and_zero(&mut functions).await;
-    values::through_the_cache_and_sql(&mut functions).await;
-    values::through_invocations(&mut functions).await;
-    values::through_topics(&mut functions).await;
+    let values = values::generated();
+    values::through_stores(&mut functions, &values).await;
+    values::through_invocations(&mut functions, &values).await;
+    values::through_topics(&mut functions, &values).await;
+    values::beyond_json(&mut functions).await;
+    values::in_javascript(&functions).await;
+    values::shared_files(&mut functions).await;
     values::passwords(&mut functions).await;
     failures::paused_leader(&mut functions, &mut cluster).await;
     failures::outage(&mut functions, &mut cluster).await;

@@ -19,14 +19,6 @@ pub(super) enum WithoutQuorum {
     NotTried,
 }
 
-/// What JavaScript does with an option that it does not know, when it has no `ttl`.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum UnknownOption {
-    Throws,
-    Warns,
-    NoOptions,
-}
-
 pub(super) struct Row {
     pub(super) call: &'static str,
     host_functions: &'static str,
@@ -35,7 +27,6 @@ pub(super) struct Row {
     /// Arguments that replace some of the valid ones, and the code with which they are refused.
     pub(super) refused: (Value, &'static str),
     pub(super) without_quorum: WithoutQuorum,
-    pub(super) unknown_option: UnknownOption,
 }
 
 impl Row {
@@ -56,7 +47,6 @@ impl Row {
 
 #[rustfmt::skip]
 pub(super) fn rows() -> Vec<Row> {
-    use UnknownOption::{NoOptions, Throws, Warns};
     use WithoutQuorum::{NotTried, Unavailable, Works};
     let name = |name: &str| json!({"name": name});
     let text = |name: &str| json!({"name": name, "type": "text", "value": "v"});
@@ -69,50 +59,51 @@ pub(super) fn rows() -> Vec<Row> {
     let client = || (name("nobody"), INVALID);
     let insert = || pair("INSERT INTO notes DEFAULT VALUES", "notes");
     let rows = [
-        ("cache_set", "cache_put", text("key"), long_key(), Unavailable, Throws),
-        ("cache_set_if_absent", "cache_put_if_absent", text("key"), long_key(), Unavailable, Throws),
-        ("cache_get", "cache_get", text("key"), long_key(), Unavailable, NoOptions),
-        ("cache_delete", "cache_delete", name("key"), long_key(), Unavailable, NoOptions),
-        ("cache_add", "cache_incr_by", json!({"name": "n", "value": "1"}), long_key(), Unavailable, Throws),
-        ("cache_add", "cache_incr_ttl", json!({"name": "n", "value": "1", "ttl": 60}), long_key(), Unavailable, Warns),
-        ("storage_put", "storage_put", text("a.txt"), long_name(), Unavailable, NoOptions),
-        ("storage_get", "storage_get", name(STORED_FILE), long_name(), Unavailable, Warns),
-        ("storage_size", "storage_size", name(STORED_FILE), long_name(), Unavailable, NoOptions),
-        ("storage_url", "storage_url", name(STORED_FILE), long_name(), Unavailable, Throws),
-        ("storage_delete", "storage_delete", name(STORED_FILE), long_name(), Unavailable, NoOptions),
-        ("secret", "get_secret", name("KEY"), (name("no name!"), INVALID), Works, NoOptions),
-        ("publish", "pubsub_publish", text(super::TOPIC), no_name(), Unavailable, NoOptions),
-        ("publish_batch", "pubsub_publish_batch", text(super::TOPIC), no_name(), Unavailable, NoOptions),
-        ("broadcast", "ws_broadcast", text("room"), no_name(), Works, NoOptions),
-        ("invoke", "function_invoke function_invoke_start", text("js"), (name("no name!"), INVALID), Works, NoOptions),
-        ("invoke_async", "function_invoke_async", name("js"), missing(), Unavailable, NoOptions),
-        ("invoke_later", "durable_request", json!({"name": "js", "ttl": 600}), missing(), Unavailable, NoOptions),
-        ("cancel_invocation", "durable_request", name("missing"), missing(), Unavailable, NoOptions),
-        ("workflow_start", "durable_request", name("js"), missing(), NotTried, NoOptions),
-        ("workflow_get", "durable_request", name("missing"), missing(), Unavailable, NoOptions),
-        ("workflow_cancel", "durable_request", name("missing"), missing(), Unavailable, NoOptions),
-        ("workflow_signal", "durable_request", pair("missing", "go"), missing(), Unavailable, NoOptions),
-        ("issue_token", "issue_token", name("ada"), no_name(), Works, Throws),
-        ("hash_password", "hash_password", text(""), (json!({"value": ""}), INVALID), Works, NoOptions),
-        ("check_password", "check_password", text(""), (json!({"other": "no hash"}), INVALID), Works, NoOptions),
-        ("push", "push_send_v2", text("ada"), no_name(), Unavailable, Throws),
-        ("fetch", "http_fetch", name(""), (name("ftp://127.0.0.1/"), INVALID), NotTried, NoOptions),
-        ("send", "ws_send ws_send_as", text(""), client(), NotTried, NoOptions),
-        ("bridge", "ws_pubsub_bridge", pair("", "room"), client(), NotTried, NoOptions),
-        ("unbridge", "ws_pubsub_unbridge", pair("", "room"), client(), NotTried, NoOptions),
-        ("disconnect_user", "ws_disconnect_user", name("ada"), no_name(), Unavailable, NoOptions),
-        ("unbridge_user", "ws_pubsub_unbridge_user", pair("ada", "room"), no_name(), Unavailable, NoOptions),
-        ("set_state", "ephemeral_state_set", text("room"), no_name(), NotTried, Throws),
-        ("clear_state", "ephemeral_state_clear", name("room"), (json!({"other": "k".repeat(70_000)}), INVALID), NotTried, NoOptions),
-        ("states", "ephemeral_state_list", name("room"), no_name(), Unavailable, NoOptions),
-        ("db_query", "db_query_v2 db_start db_finish", text("SELECT ?"), bad_sql(), Unavailable, NoOptions),
-        ("db_execute", "db_execute_v2", insert(), bad_sql(), Unavailable, NoOptions),
-        ("db_transaction", "db_transaction", insert(), bad_sql(), Unavailable, NoOptions),
-        ("db_batch", "db_query_batch", name("SELECT 1"), bad_sql(), Unavailable, NoOptions),
-        ("exec_and_publish", "exec_and_publish", insert(), bad_sql(), Unavailable, NoOptions),
+        ("cache_set", "cache_put", text("key"), long_key(), Unavailable),
+        ("cache_set_if_absent", "cache_put_if_absent", text("key"), long_key(), Unavailable),
+        ("cache_get", "cache_get", text("key"), long_key(), Unavailable),
+        ("cache_delete", "cache_delete", name("key"), long_key(), Unavailable),
+        ("cache_add", "cache_incr_by", json!({"name": "n", "value": "1"}), long_key(), Unavailable),
+        ("cache_add", "cache_incr_ttl", json!({"name": "n", "value": "1", "ttl": 60}), long_key(), Unavailable),
+        ("storage_put", "storage_put", text("a.txt"), long_name(), Unavailable),
+        ("storage_get", "storage_get", name(STORED_FILE), long_name(), Unavailable),
+        ("storage_size", "storage_size", name(STORED_FILE), long_name(), Unavailable),
+        ("storage_url", "storage_url", name(STORED_FILE), long_name(), Unavailable),
+        ("storage_delete_shared", "storage_delete", name(STORED_FILE), long_name(), Unavailable),
+        ("storage_delete", "storage_delete_unshared", name(STORED_FILE), long_name(), Unavailable),
+        ("secret", "get_secret", name("KEY"), (name("no name!"), INVALID), Works),
+        ("publish", "pubsub_publish", text(super::TOPIC), no_name(), Unavailable),
+        ("publish_batch", "pubsub_publish_batch", text(super::TOPIC), no_name(), Unavailable),
+        ("broadcast", "ws_broadcast", text("room"), no_name(), Works),
+        ("invoke", "function_invoke function_invoke_start", text("js"), (name("no name!"), INVALID), Works),
+        ("invoke_async", "function_invoke_async", name("js"), missing(), Unavailable),
+        ("invoke_later", "durable_request", json!({"name": "js", "ttl": 600}), missing(), Unavailable),
+        ("cancel_invocation", "durable_request", name("missing"), missing(), Unavailable),
+        ("workflow_start", "durable_request", name("js"), missing(), NotTried),
+        ("workflow_get", "durable_request", name("missing"), missing(), Unavailable),
+        ("workflow_cancel", "durable_request", name("missing"), missing(), Unavailable),
+        ("workflow_signal", "durable_request", pair("missing", "go"), missing(), Unavailable),
+        ("issue_token", "issue_token", name("ada"), no_name(), Works),
+        ("hash_password", "hash_password", text(""), (json!({"value": ""}), INVALID), Works),
+        ("check_password", "check_password", text(""), (json!({"other": "no hash"}), INVALID), Works),
+        ("push", "push_send_v2", text("ada"), no_name(), Unavailable),
+        ("fetch", "http_fetch", name(""), (name("ftp://127.0.0.1/"), INVALID), NotTried),
+        ("send", "ws_send ws_send_as", text(""), client(), NotTried),
+        ("bridge", "ws_pubsub_bridge", pair("", "room"), client(), NotTried),
+        ("unbridge", "ws_pubsub_unbridge", pair("", "room"), client(), NotTried),
+        ("disconnect_user", "ws_disconnect_user", name("ada"), no_name(), Unavailable),
+        ("unbridge_user", "ws_pubsub_unbridge_user", pair("ada", "room"), no_name(), Unavailable),
+        ("set_state", "ephemeral_state_set", text("room"), no_name(), NotTried),
+        ("clear_state", "ephemeral_state_clear", name("room"), (json!({"other": "k".repeat(70_000)}), INVALID), NotTried),
+        ("states", "ephemeral_state_list", name("room"), no_name(), Unavailable),
+        ("db_query", "db_query_batch db_start db_finish", text("SELECT ?"), bad_sql(), Unavailable),
+        ("db_execute", "db_transaction", insert(), bad_sql(), Unavailable),
+        ("db_transaction", "db_transaction", insert(), bad_sql(), Unavailable),
+        ("db_batch", "db_query_batch", name("SELECT 1"), bad_sql(), Unavailable),
+        ("exec_and_publish", "exec_and_publish", insert(), bad_sql(), Unavailable),
     ];
-    let row = |(call, host_functions, valid, refused, without_quorum, unknown_option)| Row {
-        call, host_functions, valid, refused, without_quorum, unknown_option,
+    let row = |(call, host_functions, valid, refused, without_quorum)| Row {
+        call, host_functions, valid, refused, without_quorum,
     };
     rows.into_iter().map(row).collect()
 }
@@ -121,7 +112,7 @@ pub(super) fn rows() -> Vec<Row> {
 const WITHOUT_ROW: [(&str, &str); 7] = [
     (
         "no SDK binds them",
-        "anon_fetch anyone_fetch cache_incr cache_set db_execute db_query push_send",
+        "anon_fetch anyone_fetch cache_incr cache_set db_execute db_execute_v2 db_query db_query_v2 push_send",
     ),
     (
         "they only read the invocation, or write its log",

@@ -57,7 +57,7 @@ impl Function {
         let name = self.name();
         let own = match self {
             // The schedule is run by hand. Its next tick is years away.
-            Self::Probe => "triggers: [{topic: news}, {cron: '0 0 29 2 MON'}]",
+            Self::Probe => "triggers: [{topic: news}, {cron: '0 0 29 2 *'}]",
             Self::Streams => "stream: true\nstream_request: true\nreuse: true",
             Self::Site => "raw_http_response: true\nown_cors: true",
             Self::Events => "ws_events: true\nenv: {FUNCTION: events}",

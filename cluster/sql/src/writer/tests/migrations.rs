@@ -30,6 +30,7 @@ fn migration(script: &str, allows_data_loss: bool) -> SqlTransaction {
     let checks = MigrationChecks {
         allows_data_loss,
         allows_trigger_loss: true,
+        rejects_cascades: false,
     };
     checked(script, checks)
 }
@@ -61,6 +62,32 @@ fn failure(migration: &SqlTransaction) -> Option<(u32, String)> {
             assert_eq!(dump(&warm.path()), before);
             Some((failed, error.message))
         }
+    }
+}
+
+#[test]
+fn a_migration_can_reject_the_actions_of_foreign_keys() {
+    let checks = MigrationChecks {
+        rejects_cascades: true,
+        ..MigrationChecks::default()
+    };
+    for (script, expected) in [
+        ("SELECT 1; DELETE FROM parent", Some((1, "child"))),
+        ("REPLACE INTO owner VALUES(1)", Some((0, "pet"))),
+        ("DELETE FROM child; DELETE FROM parent WHERE id = 2", None),
+        (
+            "DELETE FROM child; REPLACE INTO parent VALUES(1, NULL)",
+            Some((1, "parent")),
+        ),
+        (
+            "UPDATE parent SET up = NULL; INSERT INTO note VALUES(1)",
+            None,
+        ),
+        ("PRAGMA foreign_keys=OFF; DELETE FROM parent", None),
+    ] {
+        let message = |table| format!("{}: {table}", crate::error_kind::CASCADE);
+        let expected = expected.map(|(at, table)| (at, message(table)));
+        assert_eq!(failure(&checked(script, checks)), expected, "{script}");
     }
 }
 

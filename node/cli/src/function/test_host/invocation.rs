@@ -290,10 +290,14 @@ impl Invocation {
         match (function, args, response.number) {
             ("pubsub_publish", [topic, _], 1) => record(published, topic, data),
             ("pubsub_publish_batch", _, 1) => published.append(&mut serde_json::from_slice(data)?),
-            ("exec_and_publish", [_, topic, template], _) => {
+            ("exec_and_publish", [request, topic, template], _) => {
                 let result = json_of(response)?;
                 if result["published"] == true {
-                    let message = template.replace("{{seq}}", &result["seq"].to_string());
+                    let message = if serde_json::from_str::<Value>(request)?["literal"] == true {
+                        (*template).to_owned()
+                    } else {
+                        template.replace("{{seq}}", &result["seq"].to_string())
+                    };
                     record(published, topic, message.as_bytes());
                 }
             }

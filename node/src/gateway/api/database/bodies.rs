@@ -159,7 +159,7 @@ fn schema_checks(fields: &Fields<'_>) -> Result<SchemaChecks, SqlError> {
 }
 
 fn migration(raw: &RawValue) -> Result<MigrationChecks, SqlError> {
-    let known_fields: &[&[&str]] = &[&["allow_data_loss", "allow_trigger_loss"]];
+    let known_fields: &[&[&str]] = &[&["allow_data_loss", "allow_trigger_loss", "reject_cascades"]];
     let fields = Fields::from_object(
         raw,
         "migration".to_owned(),
@@ -169,6 +169,7 @@ fn migration(raw: &RawValue) -> Result<MigrationChecks, SqlError> {
     Ok(MigrationChecks {
         allows_data_loss: fields.flag("allow_data_loss")?.unwrap_or_default(),
         allows_trigger_loss: fields.flag("allow_trigger_loss")?.unwrap_or_default(),
+        rejects_cascades: fields.flag("reject_cascades")?.unwrap_or_default(),
     })
 }
 

@@ -15,7 +15,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use futures::stream;
 use orama_actors::database::{self, SqlCaller};
-use orama_cluster::{Export, SqlQuery};
+use orama_cluster::{Export, SqlQuery, number_parameters};
 use orama_proto::api::database::{
     DatabaseInfo, DatabaseList, DatabaseScrubbed, StatementInfo, StatementList,
 };
@@ -214,13 +214,14 @@ impl Api {
     async fn rows(
         &self,
         call: &Call,
-        query: SqlQuery,
+        mut query: SqlQuery,
         requested: RequestedFreshness,
     ) -> Result<Rows, ApiError> {
         let read: ReadOptions = requested.options(call.request.query_string())?;
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         let deadline = deadline_in(SQL_READ_MAX_SECS);
+        number_parameters(&mut query.sql);
         let sql = self.platform.sql();
         let response = sql.query(caller, vec![query], read, deadline);
         let mut results = response.await.map_err(to_api_error)?.results;
@@ -233,7 +234,7 @@ impl Api {
     async fn execute(
         &self,
         call: &Call,
-        ops: Vec<SqlOp>,
+        mut ops: Vec<SqlOp>,
         checks: SchemaChecks,
     ) -> Result<SqlOutcome, ApiError> {
         let namespace = call.namespace()?;
@@ -241,6 +242,9 @@ impl Api {
             checks,
             ..SqlCaller::new(&namespace, &call.request_id)
         };
+        for op in ops.iter_mut().filter(|op| !op.args.is_empty()) {
+            number_parameters(&mut op.sql);
+        }
         schema_audit::describe(&ops);
         // Uses the longest time limit, which is for migrations and indexes. Most transactions get a shorter limit later.
         let deadline = deadline_in(SQL_INDEX_MAX_SECS);

@@ -3,7 +3,7 @@ import { host } from "orama:native";
 import { invalid } from "../../arguments.js";
 import { decode } from "../../bytes.js";
 import { preparedOperation } from "../../d1.js";
-import { operations } from "../../database.js";
+import { AS_EXACT, operations } from "../../database.js";
 import { OramaError, lastError } from "../../platform.js";
 import { finishWrites, hasQueuedWrites } from "../../sql-queue.js";
 import { sql } from "../../statement.js";
@@ -34,7 +34,7 @@ function attach(kind, json) {
 
 /** @param {any} statement */
 function operationOf(statement) {
-  if (typeof statement === "string" || typeof statement?.sql === "string") return operations([statement], "exec");
+  if (typeof statement === "string" || typeof statement?.sql === "string") return operations([statement], AS_EXACT);
   const operation = preparedOperation(statement);
   if (operation) return operation;
   throw invalid(

@@ -20,7 +20,7 @@ export class Connection {
 
   /**
    * @param {string} target The fields of the request that name the object or service, as JSON without braces.
-   * @param {boolean} [takesJson] Whether arguments are converted like `JSON.stringify`, for Go and Rust.
+   * @param {boolean} [takesJson] Whether arguments are converted to JSON, for Go and Rust.
    */
   constructor(target, takesJson = false) {
     this.#target = target;

@@ -16,6 +16,7 @@ export const DEFERRED = /** @type {const} */ ([
   "pubsub_publish_batch",
   "push_send_v2",
   "storage_delete",
+  "storage_delete_unshared",
   "storage_get",
   "storage_put",
   "storage_size",

@@ -3,7 +3,8 @@
 // Values are stored for ever, so the format may only be extended. It has two forms:
 // - Byte 0 and JSON, for a value that JSON preserves exactly.
 // - Byte 1, the length of the JSON as a little-endian u32, the JSON of a graph (see value-graph.js), and binary data.
-import { decode, encode } from "../../bytes.js";
+import { decode, encode, parseJson } from "../../bytes.js";
+import { toJson } from "../../encoder.js";
 import { GraphReader, GraphWriter } from "./value-graph.js";
 
 const [PLAIN, GRAPH] = [0, 1];
@@ -63,8 +64,8 @@ export function pack(value, isRpc) {
   return bytes;
 }
 
-/** Converts any value by the rules of `JSON.stringify`, for a reader in another language. @param {unknown} value */
-export const packJson = (value) => `\0${stringify(value) ?? "null"}`;
+/** For a reader in another language. It throws for a value that JSON would lose. @param {unknown} value */
+export const packJson = (value) => `\0${toJson(value) || "null"}`;
 
 /**
  * Throws a `DataCloneError` if the value cannot be stored.
@@ -82,7 +83,7 @@ export function serialize(value) {
  * @returns {any}
  */
 export function deserialize(bytes) {
-  if (bytes[0] === PLAIN) return parse(decode(bytes.subarray(1)));
+  if (bytes[0] === PLAIN) return parseJson(bytes.subarray(1), true);
   if (bytes[0] !== GRAPH) throw new Error("the value was written by a newer version of Orama: deploy again");
   const end = GRAPH_HEADER_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(1, true);
   return new GraphReader(parse(decode(bytes.subarray(GRAPH_HEADER_BYTES, end))), bytes.subarray(end)).read();

@@ -162,7 +162,8 @@ impl Object {
     pub fn commit_with(&self, sql: &str, args: &[Arg]) -> Result<()> {
         let sql = Json::from(sql);
         let args = db::list("commit with", args)?;
-        commit_with(STATEMENTS, &format!(r#"[{{"sql":{sql},"args":{args}}}]"#))
+        let request = format!(r#"[{{"sql":{sql},"args":{args},"exact":true}}]"#);
+        commit_with(STATEMENTS, &request)
     }
 
     /// Like [`Self::commit_with`], for a message to a queue. The delay is rounded up to seconds.

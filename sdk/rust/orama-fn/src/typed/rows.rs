@@ -5,8 +5,8 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _, IntoDeserializer, Vi
 use serde::forward_to_deserialize_any;
 
 use super::encoding::{Decoded, Problem};
-use crate::db::Row;
-use crate::{base64, Error, Json, Result};
+use crate::db::{self, Row};
+use crate::{Error, Json, Result};
 
 impl Row {
     /// Deserializes the row as [`query`](super::query) does.
@@ -120,8 +120,7 @@ impl<'a> Column<'a> {
     }
 
     fn blob(self) -> Decoded<Vec<u8>> {
-        let bytes = base64::decode(self.text()?);
-        bytes.ok_or_else(|| Problem::custom("the text is neither a BLOB nor JSON"))
+        db::bytes(self.0).ok_or_else(|| Problem::custom(format!("{} is not a BLOB", self.0)))
     }
 }
 
@@ -140,17 +139,33 @@ impl<'de> Deserializer<'de> for Column<'de> {
             Json::Null => visitor.visit_unit(),
             Json::Bool(value) => visitor.visit_bool(*value),
             Json::Integer(number) => visitor.visit_i64(*number),
-            Json::Real(number) => visitor.visit_f64(*number),
+            Json::Real(number) => match db::integer(self.0) {
+                Some(whole) => visitor.visit_i64(whole),
+                None => visitor.visit_f64(*number),
+            },
             Json::Text(text) => visitor.visit_str(text),
-            other => Err(Problem::custom(format!(
-                "{other} is not a valid column value"
-            ))),
+            _ => self.deserialize_seq(visitor),
         }
     }
 
-    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         match self.0 {
-            Json::Integer(number @ 0..=1) => visitor.visit_bool(*number == 1),
+            Json::Object(_) => self.deserialize_bytes(visitor),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_unit()
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
+        match db::integer(self.0) {
+            Some(number @ 0..=1) => visitor.visit_bool(number == 1),
             _ => self.deserialize_any(visitor),
         }
     }
@@ -179,11 +194,9 @@ impl<'de> Deserializer<'de> for Column<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
-        let text = self.text()?;
-        if text.trim_start().starts_with('[') {
-            serde_json::Deserializer::from_str(text).deserialize_seq(visitor)
-        } else {
-            visitor.visit_seq(SeqDeserializer::new(self.blob()?.into_iter()))
+        match self.0 {
+            Json::Text(text) => serde_json::Deserializer::from_str(text).deserialize_seq(visitor),
+            _ => visitor.visit_seq(SeqDeserializer::new(self.blob()?.into_iter())),
         }
     }
 
@@ -224,7 +237,7 @@ impl<'de> Deserializer<'de> for Column<'de> {
     }
 
     forward_to_deserialize_any! {
-        i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string unit unit_struct identifier ignored_any
+        i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char unit unit_struct identifier
     }
 }
 
@@ -255,7 +268,7 @@ mod tests {
 
     #[test]
     fn columns_become_the_types_of_fields() {
-        let row = r#"{"id":7,"active":1,"rank":"member","nick":null,"tags":"[\"a\"]","photo":"AP8=","home":"{\"x\":1}","height":2,"more":"x"}"#;
+        let row = r#"{"id":7,"active":1,"rank":"member","nick":null,"tags":"[\"a\"]","photo":{"blob":"AP8="},"home":"{\"x\":1}","height":2,"more":"x"}"#;
         let row = Row::new(Json::parse(row.as_bytes()).unwrap());
         let user: User = row.to().unwrap();
         let expected = User {
@@ -271,6 +284,9 @@ mod tests {
         assert_eq!(user, expected);
         let parse_row = |json: &str| Row::new(Json::parse(json.as_bytes()).unwrap());
         assert_eq!(parse_row(r#"{"count(*)":3}"#).to(), Ok(3u8));
+        assert!(parse_row(r#"{"a":"deadbeef"}"#).to::<Vec<u8>>().is_err());
+        let text = parse_row(r#"{"a":{"blob":"YWRh"}}"#).to();
+        assert_eq!(text, Ok("ada".to_owned()));
         assert_eq!(parse_row(r#"{"max(n)":null}"#).to(), Ok(None::<i64>));
         assert_eq!(
             parse_row(r#"{"a":"x","b":0}"#).to(),

@@ -43,10 +43,12 @@ const RUNS = {
   async leaks(step) {
     await step.do("race", () => Promise.race([1, scheduler.wait(3_000)]));
     const pages = [];
+    const watchdog = setTimeout(() => {}, 60_000);
     for (const page of [1, 2, 3]) {
-      await scheduler.wait(5);
+      await Promise.race([scheduler.wait(5), scheduler.wait(8)]);
       pages.push(await step.do("page", async () => page));
     }
+    clearTimeout(watchdog);
     return pages;
   },
   branches(step) {
@@ -119,6 +121,7 @@ async function ended(instance) {
 export default {
   async fetch(request, { FLOW, OTHER }) {
     const start = (run) => FLOW.create({ id: run, params: { run } });
+    if (request.url.endsWith("/branches")) return Response.json(await ended(await start("branches")));
     if (request.url.endsWith("/lacking")) {
       const instance = await start("rollback");
       return Response.json([(await ended(instance)).error.message, await instance.pause().catch(String)]);
