@@ -68,6 +68,7 @@ async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
         trigger: Trigger::Http,
         lineage: Lineage::ROOT,
         http_request: None,
+        client: None,
         input: Bytes::new(),
         memory: None,
         slow_lane: Arc::default(),

@@ -108,6 +108,7 @@ impl Engine {
             trigger: Trigger::Http,
             lineage: Lineage::ROOT,
             http_request: None,
+            client: None,
             input,
             memory: None,
             slow_lane: Arc::clone(&self.slow_lane),

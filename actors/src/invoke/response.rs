@@ -238,6 +238,11 @@ async fn send(
             }
         };
         if !slices::wait_as(caller, WaitKind::Other, http.writable()).await {
+            if !caller.data().is_workers() {
+                http.abandon();
+                // The cancellation takes effect when the guest waits.
+                slices::wait_as(caller, WaitKind::Other, tokio::task::yield_now()).await;
+            }
             return Err(HostError::unavailable(CALLER_LEFT));
         }
         http.push(part);

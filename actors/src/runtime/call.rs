@@ -12,6 +12,7 @@ use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::timing::Timing;
 use orama_proto::{RequestId, Timestamp};
 
+use super::exchange::Survival;
 use super::request_body::BodyError;
 use super::slices::{Activity, SlowLane};
 use super::time_limit::{LongRequestLimit, LongRequests};
@@ -31,6 +32,8 @@ pub struct Call {
     pub lineage: Lineage,
     /// The HTTP request that started it, for guests that read it.
     pub http_request: Option<Arc<HttpExchange>>,
+    /// The same for every guest, to learn of a disconnect.
+    pub client: Option<Arc<HttpExchange>>,
     /// The input, which the guest reads from stdin.
     pub input: Bytes,
     pub event_guard: EventGuard,
@@ -46,7 +49,26 @@ pub struct Call {
     pub connections: Option<Arc<Connections>>,
 }
 
+pub(super) struct Surviving(Arc<HttpExchange>);
+
+impl Drop for Surviving {
+    fn drop(&mut self) {
+        self.0.set_survival(Survival::None);
+    }
+}
+
 impl Call {
+    /// Lets the guest survive a disconnect until the result is dropped.
+    pub(super) fn survive(&self) -> Option<Surviving> {
+        let client = self.client.clone()?;
+        client.set_survival(if self.is_workers() && client.streams() {
+            Survival::Always
+        } else {
+            Survival::UntilStream
+        });
+        Some(Surviving(client))
+    }
+
     pub(super) fn timeout(&self) -> Duration {
         Duration::from_secs(u64::from(self.function.spec.timeout_seconds))
     }

@@ -89,12 +89,23 @@ struct State {
     is_unawaited: bool,
     /// When the response ended or the client left, whichever came first.
     closed_at: Option<Instant>,
-    /// Whether the running guest continues after its client disconnects.
-    survives: bool,
+    survival: Survival,
     peer: Option<Arc<str>>,
     upgrade: Option<Box<Upgrade>>,
     /// Held in place of a concurrency slot, until the guest ends.
     connection: Option<Permit>,
+}
+
+/// How long a guest continues after its client has disconnected.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum Survival {
+    /// No guest runs, so nothing can be left half done.
+    #[default]
+    None,
+    /// Until it streams a response. A broken upload ends it too.
+    UntilStream,
+    /// A guest with `compatibility: workers` handles a disconnect itself.
+    Always,
 }
 
 /// The request and response state that all attempts of an invocation share. It allocates no buffer until a guest sends
@@ -345,20 +356,36 @@ impl HttpExchange {
         self.wait_until(&self.client_left, check).await;
     }
 
-    pub(super) fn set_survives(&self, survives: bool) {
-        self.state.lock().survives = survives;
+    pub(crate) fn set_survival(&self, survival: Survival) {
+        self.state.lock().survival = survival;
     }
 
-    /// Whether a guest with `compatibility: workers` runs, which handles a disconnect itself.
+    /// Whether a guest runs that continues after a disconnect.
     pub fn survives(&self) -> bool {
-        self.state.lock().survives
+        self.survives_in(&self.state.lock())
     }
 
-    /// Resolves when the invocation should be cancelled: the client has disconnected, and the guest does not handle
-    /// disconnects.
+    fn survives_in(&self, state: &State) -> bool {
+        match state.survival {
+            Survival::None => false,
+            Survival::UntilStream => {
+                !state.is_stream && self.body().is_none_or(|body| body.is_complete())
+            }
+            Survival::Always => true,
+        }
+    }
+
+    /// Resolves when the invocation should be cancelled: the client has disconnected, and no guest survives that.
     pub async fn abandoned(&self) {
-        let check = |state: &mut State| (state.client_has_left && !state.survives).then_some(());
+        let check =
+            |state: &mut State| (state.client_has_left && !self.survives_in(state)).then_some(());
         self.wait_until(&self.client_left, check).await;
+    }
+
+    /// Cancels a guest that begins a stream after its client has disconnected.
+    pub(crate) fn abandon(&self) {
+        self.set_survival(Survival::None);
+        self.client_left.notify_waiters();
     }
 
     pub(crate) fn set_peer(&self, name: &Arc<str>) {
@@ -405,7 +432,9 @@ mod tests {
     fn only_leaving_before_the_end_is_a_disconnect() {
         for (has_ended, survives) in [(false, false), (false, true), (true, false)] {
             let http = HttpExchange::streaming(None);
-            http.set_survives(survives);
+            if survives {
+                http.set_survival(Survival::UntilStream);
+            }
             if has_ended {
                 http.end(true);
             }

@@ -32,9 +32,7 @@ pub(super) async fn run(
     partial: &PartialOutcome,
     warm_memory: Option<&WarmMemory>,
 ) -> Outcome {
-    if let Some(http) = call.http_request.as_ref().filter(|_| call.is_workers()) {
-        http.set_survives(true);
-    }
+    let _surviving = call.survive();
     let limit = TimeLimit::of(&call);
     let mut running = Running {
         store: store(module, call),
@@ -96,9 +94,6 @@ struct Running<'a> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        if let Some(http) = &self.store.data().http_request {
-            http.set_survives(false);
-        }
         if let Some(partial) = self.partial {
             give_up(self.store.data_mut());
             *partial.lock() = Some(finish(self.store.data_mut(), Ok(None)));

@@ -116,7 +116,7 @@ impl TimeLimit {
             Some(rules) => Self::Long(LongRequest {
                 rules: Arc::clone(rules),
                 function: Arc::clone(&call.function),
-                http: call.http_request.clone(),
+                http: call.client.clone(),
                 socket: SocketWatch::of(rules, call),
                 is_past_timeout: false,
             }),
@@ -220,7 +220,6 @@ impl LongRequest {
     /// with `long_requests`, a client waited for the response.
     fn last_activity(&self, now: Instant) -> Option<Instant> {
         let http = self.http.as_deref();
-        // Without an exchange the client still waits, because its disconnect drops the invocation.
         let client_waited = || http.and_then(HttpExchange::closed_at).unwrap_or(now);
         let client_waited = self.function.spec.options.long_requests.then(client_waited);
         let served_socket = http.and_then(|http| http.served_socket_at(now));

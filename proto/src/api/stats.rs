@@ -131,7 +131,8 @@ pub struct VersionTraffic {
     pub clients: u64,
     /// How many of those clients had an error.
     pub failed_clients: u64,
-    /// Requests whose client gave up: it disconnected before the response, or from a stalled stream.
+    /// Requests whose client gave up: it disconnected before the response, or from a stalled stream. Also those that
+    /// are overdue now.
     #[serde(default)]
     pub abandoned: u64,
     /// How many of the distinct clients gave up on a request.

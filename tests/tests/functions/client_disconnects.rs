@@ -1,40 +1,75 @@
-//! A client's disconnect cancels its invocation, even if the invocation was forwarded to another node.
+//! A function continues after its client has disconnected, also on another node.
 
 use std::time::{Duration, Instant};
 
-use orama_proto::invocation::{InvocationRecord, InvocationStatus};
+use orama_proto::invocation::InvocationStatus;
 use orama_tests::cluster::Cluster;
+use orama_tests::sql::Database;
 use orama_tests::{Deploy, Node, Tenant, guests, raw};
-use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// How long a guest may outlive its caller. Without cancellation, it would run for a minute.
-const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
-const MINUTE: u64 = 60_000;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+const FIRST: &str = "INSERT INTO visits VALUES ('start')";
+const SECOND: &str = "INSERT INTO visits SELECT 'end' FROM gate";
 
-/// Writes a row and a line of its log, then waits for a minute.
-fn writes_and_waits() -> Vec<u8> {
-    let sql = "INSERT INTO visits (page) VALUES ('start'), ('end')";
+/// Writes a row, and a second one as soon as the table `gate` has a row.
+fn writes_twice() -> Vec<u8> {
     guests::wat(&format!(
         r#"(module
             (import "env" "db_execute" (func $execute (param i32 i32 i32 i32) (result i32)))
-            (import "env" "log_info" (func $log (param i32 i32)))
             (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))
             (memory (export "memory") 1)
-            (data (i32.const 1024) "{sql}")
-            (data (i32.const 2048) "written")
+            (data (i32.const 1024) "{FIRST}")
+            (data (i32.const 2048) "{SECOND}")
             (func (export "_start")
-                (if (i32.ne (call $execute (i32.const 1024) (i32.const {len}) (i32.const 0) (i32.const 0)) (i32.const 2))
-                    (then unreachable))
-                (call $log (i32.const 2048) (i32.const 7))
+                (drop (call $execute (i32.const 1024) (i32.const {first}) (i32.const 0) (i32.const 0)))
                 (i32.store (i32.const 80) (i32.const 1))
-                (i64.store (i32.const 88) (i64.const {nanos}))
-                (drop (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 192)))))"#,
-        len = sql.len(),
-        nanos = MINUTE * 1_000_000,
+                (i64.store (i32.const 88) (i64.const 50000000))
+                (loop $again
+                    (drop (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 192)))
+                    (br_if $again (i32.eqz
+                        (call $execute (i32.const 2048) (i32.const {second}) (i32.const 0) (i32.const 0)))))))"#,
+        first = FIRST.len(),
+        second = SECOND.len(),
     ))
+}
+
+fn writes_twice_in_javascript() -> Vec<u8> {
+    guests::script(&format!(
+        r#"import {{ db }} from "orama";
+        export default {{ async fetch() {{
+            await db.exec("{FIRST}");
+            do await new Promise((resolve) => setTimeout(resolve, 50));
+            while ((await db.exec("{SECOND}")).rowsAffected === 0);
+            return new Response("done");
+        }} }};"#
+    ))
+}
+
+async fn execute(tenant: &Tenant, sql: &str) {
+    Database::for_tenant(tenant).exec(sql, vec![]).await.done();
+}
+
+async fn create_tables(tenant: &Tenant) {
+    execute(tenant, "CREATE TABLE visits (page)").await;
+    execute(tenant, "CREATE TABLE gate (id)").await;
+}
+
+async fn await_rows(tenant: &Tenant, rows: u64) {
+    let database = Database::for_tenant(tenant);
+    until(&format!("{rows} rows are written"), async || {
+        database.value("SELECT count(*) FROM visits", vec![]).await == rows
+    })
+    .await;
+}
+
+async fn await_disconnects(node: &Node, count: f64) {
+    until("the node has seen the disconnect", async || {
+        node.metric("orama_http_requests_abandoned_total").await == count
+    })
+    .await;
 }
 
 /// Sends an invocation without waiting for the response.
@@ -49,7 +84,7 @@ async fn start_invocation(node: &Node, tenant: &Tenant, function: &str) -> TcpSt
 async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
     while !condition().await {
-        assert!(began.elapsed() < CANCEL_TIMEOUT, "{description}");
+        assert!(began.elapsed() < WAIT_TIMEOUT, "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -61,77 +96,55 @@ async fn await_running(node: &Node, guests: f64) {
     .await;
 }
 
-/// Asserts that a function's only record reports a disconnect, and returns it.
-async fn disconnect_record(tenant: &Tenant, function: &str) -> InvocationRecord {
-    let mut records = tenant.logs(function).await.invocations;
-    assert_eq!(records.len(), 1, "{records:?}");
-    let record = records.remove(0);
-    assert_eq!(record.status, InvocationStatus::Error);
-    assert_eq!(
-        record.error_message,
-        "the caller disconnected before the response"
-    );
-    assert!(record.duration_ms < MINUTE / 2, "{record:?}");
-    record
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn client_disconnect_cancels_the_invocation() {
+async fn a_function_makes_its_second_write_after_a_disconnect() {
     let node = Node::builder().arg("--max-running").arg("1").start().await;
     let tenant = node.tenant("leavers").await;
-    let table = json!({ "sql": "CREATE TABLE visits (page TEXT)" });
-    let created = tenant.json(Method::POST, "/v1/rqlite/exec", &table).await;
-    created.expect(200);
-    for (name, wasm) in [
-        ("waits", guests::sleeper(MINUTE)),
-        ("computes", guests::endless()),
-        ("writes", writes_and_waits()),
-    ] {
-        tenant.deploy(Deploy::new(name, &wasm).timeout(90)).await;
-    }
-    tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-
-    for name in ["waits", "computes", "writes"] {
-        let stream = start_invocation(&node, &tenant, name).await;
-        await_running(&node, 1.0).await;
-        if name == "writes" {
-            until("the guest has written its rows", async || {
-                rows(&tenant).await == 2
-            })
-            .await;
-        }
+    create_tables(&tenant).await;
+    let (wasm, script) = (writes_twice(), writes_twice_in_javascript());
+    let functions = [
+        Deploy::new("f", &wasm),
+        Deploy::new("f", &wasm).metadata("stream", json!(true)),
+        Deploy::new("f", &script).metadata("compatibility", json!("workers")),
+    ];
+    for (disconnects, function) in (1..).zip(functions) {
+        tenant.deploy(function.timeout(90)).await;
+        let stream = start_invocation(&node, &tenant, "f").await;
+        await_rows(&tenant, 1).await;
         drop(stream);
+        await_disconnects(&node, f64::from(disconnects)).await;
+        execute(&tenant, "INSERT INTO gate VALUES (1)").await;
+        await_rows(&tenant, 2).await;
         await_running(&node, 0.0).await;
-        // The node's only concurrency slot is free again.
-        assert_eq!(tenant.invoke("echo", "7").await.output(), b"7");
-        let record = disconnect_record(&tenant, name).await;
-        let lines: Vec<_> = record.wasm_logs.iter().map(|l| &*l.message).collect();
-        let expected = if name == "writes" {
-            vec!["written"]
-        } else {
-            vec![]
-        };
-        assert_eq!(lines, expected, "a cancelled invocation must keep its log");
+        let record = tenant.logs("f").await.invocations.remove(0);
+        assert_eq!(record.status, InvocationStatus::Error);
+        assert_eq!(
+            record.error_message,
+            "the caller disconnected before the response"
+        );
+        execute(&tenant, "DELETE FROM gate").await;
+        execute(&tenant, "DELETE FROM visits").await;
     }
-    assert_eq!(rows(&tenant).await, 2, "the committed write is kept");
     assert_eq!(node.metric("orama_invocations_cancelled_total").await, 3.0);
-    let abandoned = node.metric("orama_http_requests_abandoned_total").await;
-    assert_eq!(abandoned, 3.0);
-}
 
-/// How many rows the guest has written.
-async fn rows(tenant: &Tenant) -> u64 {
-    let count = json!({ "sql": "SELECT count(*) AS n FROM visits" });
-    let reply = tenant.json(Method::POST, "/v1/rqlite/query", &count).await;
-    reply.expect(200).json()["items"][0]["n"].as_u64().unwrap()
+    // The timeout still ends it, and frees the node's only slot.
+    let endless = guests::endless();
+    tenant.deploy(Deploy::new("f", &endless).timeout(3)).await;
+    let stream = start_invocation(&node, &tenant, "f").await;
+    await_running(&node, 1.0).await;
+    drop(stream);
+    await_running(&node, 0.0).await;
+    let record = tenant.logs("f").await.invocations.remove(0);
+    assert_eq!(record.status, InvocationStatus::Timeout);
 }
 
 /// Each node has one concurrency slot, so the second invocation is forwarded.
 #[tokio::test(flavor = "multi_thread")]
-async fn client_disconnect_cancels_a_forwarded_invocation() {
+async fn a_forwarded_invocation_continues_after_a_disconnect() {
     let cluster = Cluster::with_one_slot_each().await;
     let tenant = cluster.node(0).tenant("leavers").await;
-    let wasm = guests::sleeper(MINUTE);
+    create_tables(&tenant).await;
+    let wasm = writes_twice();
     tenant.deploy(Deploy::new("waits", &wasm).timeout(90)).await;
     // A node accepts forwarded invocations only for modules that it has loaded.
     tenant.deploy(Deploy::new("loads", &wasm).timeout(1)).await;
@@ -139,6 +152,7 @@ async fn client_disconnect_cancels_a_forwarded_invocation() {
         let via = cluster.node(i).client_for(&tenant);
         assert_eq!(via.invoke("loads", "").await.status, 504);
     }
+    execute(&tenant, "DELETE FROM visits").await;
     let guests = async || {
         let mut running = [0.0; 3];
         for (i, count) in running.iter_mut().enumerate() {
@@ -167,13 +181,11 @@ async fn client_disconnect_cancels_a_forwarded_invocation() {
         guests().await.iter().sum::<f64>() == 2.0
     })
     .await;
-    drop(forwarded);
-    until("only the first invocation still runs", async || {
-        guests().await == [1.0, 0.0, 0.0]
-    })
-    .await;
-    disconnect_record(&tenant, "waits").await;
-    drop(local);
+    await_rows(&tenant, 2).await;
+    drop((forwarded, local));
+    await_disconnects(cluster.node(0), 2.0).await;
+    execute(&tenant, "INSERT INTO gate VALUES (1)").await;
+    await_rows(&tenant, 4).await;
     until("no invocation runs", async || guests().await == [0.0; 3]).await;
 }
 
@@ -183,7 +195,7 @@ async fn client_disconnect_cancels_a_forwarded_invocation() {
 async fn half_closed_connection_counts_as_a_disconnect() {
     let node = Node::start().await;
     let tenant = node.tenant("halves").await;
-    let wasm = guests::sleeper(MINUTE);
+    let wasm = guests::sleeper(60_000);
     tenant.deploy(Deploy::new("waits", &wasm).timeout(90)).await;
 
     let mut stream = start_invocation(&node, &tenant, "waits").await;
@@ -196,8 +208,7 @@ async fn half_closed_connection_counts_as_a_disconnect() {
         "{}",
         String::from_utf8_lossy(&response)
     );
-    await_running(&node, 0.0).await;
-    disconnect_record(&tenant, "waits").await;
+    await_disconnects(&node, 1.0).await;
 
     let mut stream = TcpStream::connect(node.addr()).await.unwrap();
     let request = b"GET /v1/version HTTP/1.1\r\nHost: x\r\n\r\n";

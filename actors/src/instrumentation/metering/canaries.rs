@@ -1,6 +1,9 @@
 //! Counts the requests that this node's gateway has sent to each version during a canary.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use hashlink::LinkedHashMap;
 use orama_proto::api::stats::{CLIENTS_MAX, Traffic, VersionTraffic};
@@ -12,6 +15,11 @@ use super::history::Counts;
 
 /// Beyond this number, the canary that has gone longest without a request loses its counts.
 const CANARIES_MAX: usize = 256;
+/// A request without a response for this long counts as given up while it waits. The gateway cannot see its client
+/// disconnect if the function does not read the body.
+const OVERDUE_AFTER: Duration = Duration::from_secs(5);
+/// A slow version gets this multiple of its 95th percentile instead.
+const OVERDUE_FACTOR: f64 = 4.0;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CanaryId {
@@ -86,13 +94,39 @@ impl From<VersionCounts> for VersionTraffic {
     }
 }
 
-/// For each canary, the counts of the stable version and then its own.
+struct WaitingRequest {
+    id: CanaryId,
+    is_canary: bool,
+    client: u64,
+    since: Instant,
+}
+
+/// It has at most one entry for each connection.
+type WaitingRequests = Arc<Mutex<HashMap<u64, WaitingRequest>>>;
+
+/// A request counts as waiting for its response until this is dropped.
+pub struct Waiting {
+    requests: WaitingRequests,
+    number: u64,
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.requests.lock().remove(&self.number);
+    }
+}
+
 #[derive(Default)]
-pub(crate) struct Canaries(Mutex<LinkedHashMap<CanaryId, [VersionCounts; 2]>>);
+pub(crate) struct Canaries {
+    /// For each canary, the counts of the stable version and then its own.
+    ended: Mutex<LinkedHashMap<CanaryId, [VersionCounts; 2]>>,
+    waiting: WaitingRequests,
+    last_number: AtomicU64,
+}
 
 impl Canaries {
     pub(crate) fn update(&self, id: CanaryId, change: impl FnOnce(&mut [VersionCounts; 2])) {
-        let mut canaries = self.0.lock();
+        let mut canaries = self.ended.lock();
         // This also moves an existing entry to the back.
         change(canaries.entry(id).or_insert_with(Default::default));
         if canaries.len() > CANARIES_MAX {
@@ -100,16 +134,47 @@ impl Canaries {
         }
     }
 
+    pub(crate) fn wait(&self, id: CanaryId, is_canary: bool, client: u64) -> Waiting {
+        let number = self.last_number.fetch_add(1, Ordering::Relaxed);
+        let since = Instant::now();
+        let request = WaitingRequest {
+            id,
+            is_canary,
+            client,
+            since,
+        };
+        self.waiting.lock().insert(number, request);
+        let requests = Arc::clone(&self.waiting);
+        Waiting { requests, number }
+    }
+
+    /// The counts of the requests that have ended. Overdue ones count only as abandoned.
     pub(crate) fn get(&self, id: &CanaryId) -> [VersionCounts; 2] {
-        self.0.lock().get(id).cloned().unwrap_or_default()
+        let mut versions = self.ended.lock().get(id).cloned().unwrap_or_default();
+        let outcome = RequestOutcome {
+            has_failed: false,
+            is_abandoned: true,
+        };
+        let patience = versions.each_ref().map(|version| {
+            let usual_ms = Traffic::from(version.counts).p95_ms.unwrap_or_default();
+            OVERDUE_AFTER.max(Duration::from_millis((OVERDUE_FACTOR * usual_ms) as u64))
+        });
+        for request in self.waiting.lock().values() {
+            let at = usize::from(request.is_canary);
+            if request.id == *id && request.since.elapsed() >= patience[at] {
+                versions[at].abandoned += 1;
+                versions[at].add_client(request.client, outcome);
+            }
+        }
+        versions
     }
 
     pub(crate) fn take(&self) -> LinkedHashMap<CanaryId, [VersionCounts; 2]> {
-        std::mem::take(&mut self.0.lock())
+        std::mem::take(&mut self.ended.lock())
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.lock().len()
+        self.ended.lock().len()
     }
 }
 
@@ -139,6 +204,36 @@ mod tests {
         };
         assert_eq!(canaries.len(), CANARIES_MAX);
         assert_eq!([0, 1, 1_000].map(requests), [[0, 1_000], [0, 0], [0, 1]]);
+    }
+
+    #[test]
+    fn an_overdue_request_counts_as_abandoned_unless_its_version_is_slow() {
+        let id = CanaryId {
+            namespace: Namespace::parse("shop").unwrap(),
+            function: FunctionName::parse("f").unwrap(),
+            started_at: Timestamp(1),
+        };
+        let canaries = Canaries::default();
+        let counts = || {
+            let [_, canary] = canaries.get(&id).map(VersionTraffic::from);
+            (canary.requests, canary.abandoned)
+        };
+        let wait = || {
+            let waiting = canaries.wait(id.clone(), true, 7);
+            for request in canaries.waiting.lock().values_mut() {
+                request.since -= OVERDUE_AFTER;
+            }
+            waiting
+        };
+        let waiting = wait();
+        assert_eq!(counts(), (0, 1));
+        drop(waiting);
+        assert_eq!(counts(), (0, 0));
+        canaries.update(id.clone(), |[_, canary]| {
+            canary.observe(7, RequestOutcome::default(), 60_000_000);
+        });
+        let _waiting = wait();
+        assert_eq!(counts(), (1, 0));
     }
 
     proptest::proptest! {

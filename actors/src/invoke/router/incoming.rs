@@ -11,6 +11,7 @@ use bytes::Bytes;
 use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{Declined, Handler, Incoming};
 use orama_proto::forward::{FORWARD_HOPS_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
+use orama_proto::invocation::Trigger;
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::load::LoadMessage;
 use orama_proto::{ContentId, NodeId, RequestId};
@@ -188,6 +189,9 @@ impl Shared {
             lineage: head.lineage.restored(),
             http_request: match token {
                 Some(_) => Some(HttpExchange::streaming(head.http_request)),
+                None if head.trigger == Trigger::Http && head.lineage.attempt == 0 => {
+                    Some(HttpExchange::with(head.http_request, None, false))
+                }
                 None => head.http_request.map(HttpExchange::new),
             },
             http_summary: head.http_summary,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::forward::NotStarted;
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ApiError, NodeId};
 use tokio::sync::oneshot;
 
@@ -64,7 +65,7 @@ impl WorkerMessage for RunForwarded {
                 // Checked first, so that the function does not start after its caller has disconnected.
                 biased;
                 // Dropping the future stops the function, which leaves a record.
-                () = self.reply.closed() => None,
+                () = abandoned(&mut self.reply, request) => None,
                 result = run => Some(result),
             },
         };
@@ -83,6 +84,18 @@ impl WorkerMessage for RunForwarded {
         self.shared.metrics.received(reason.into());
         // The origin may have disconnected.
         let _ = self.reply.send(ForwardedReply::NotStarted(reason));
+    }
+}
+
+/// Resolves when the origin no longer waits, unless the guest survives the disconnect of its client.
+async fn abandoned(reply: &mut oneshot::Sender<ForwardedReply>, request: &Request) {
+    reply.closed().await;
+    // An event is delivered again if its origin is lost.
+    if request.kind == InvocationKind::Request
+        && let Some(client) = &request.http_request
+    {
+        client.leave();
+        client.abandoned().await;
     }
 }
 

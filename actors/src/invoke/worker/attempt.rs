@@ -214,7 +214,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             Ok(_) | Err(GuestError::Exit { .. }) if stream_end == Some(StreamEnd::ClientLeft) => {
                 (InvocationStatus::Success, String::new())
             }
-            // With `compatibility: workers`, the guest ends by itself after a disconnect.
+            // The guest has continued after a disconnect.
             Ok(_)
                 if self.attempts.request.client_has_left()
                     && !self.attempts.request.response_started() =>

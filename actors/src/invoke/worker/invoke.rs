@@ -326,6 +326,7 @@ impl Invoker {
                 trigger: request.trigger,
                 lineage: request.lineage,
                 http_request: request.exchange_for(&module),
+                client: request.http_request.clone(),
                 input: input.clone(),
                 event_guard: forged_events::guard(&*self.catalog, request, &module, &input),
                 memory,
@@ -359,7 +360,8 @@ impl Invoker {
             .run(slot, |id, memory| attempt(id, memory, meter.take()))
             .await;
         match request
-            .streaming_client()
+            .http_request
+            .as_ref()
             .and_then(|http| http.gave_up_at())
         {
             Some(left_at) => waiter.finish_without_client(left_at),

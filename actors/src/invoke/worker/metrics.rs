@@ -55,7 +55,7 @@ orama_proto::metrics! {
             .to_vec(),
         /// Retries of failed invocations.
         pub(super) retries: IntCounter("orama_invocation_retries_total"),
-        /// Attempts cancelled because the caller disconnected.
+        /// Attempts whose caller disconnected before their end.
         pub(super) cancelled: IntCounter("orama_invocations_cancelled_total"),
         /// Invocations whose module could not be loaded.
         pub(super) unavailable: IntCounter("orama_modules_unavailable_total"),

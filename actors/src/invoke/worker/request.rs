@@ -50,10 +50,9 @@ impl Request {
         let reads_head = (module.reads_request || self.kind.is_socket_event())
             && !(self.kind == InvocationKind::SocketFrame && module.script.is_some());
         match &self.http_request {
-            Some(http) => {
-                (reads_head || http.streams() || http.body().is_some()).then(|| Arc::clone(http))
-            }
-            None => (reads_head && self.is_from_outsider())
+            Some(http) if http.streams() || http.body().is_some() => Some(Arc::clone(http)),
+            Some(http) if http.request.is_some() => reads_head.then(|| Arc::clone(http)),
+            _ => (reads_head && self.is_from_outsider())
                 .then(|| HttpExchange::new(UNKNOWN_HEAD.into())),
         }
     }
@@ -97,7 +96,7 @@ impl Request {
     }
 
     pub(super) fn client_has_left(&self) -> bool {
-        let client = self.streaming_client();
+        let client = self.http_request.as_ref();
         client.is_some_and(|http| http.client_has_left())
     }
 

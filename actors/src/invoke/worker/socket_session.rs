@@ -236,6 +236,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
         trigger: request.trigger,
         lineage: request.lineage,
         http_request: request.http_request.clone(),
+        client: None,
         input: input.clone(),
         memory: None,
         slow_lane: Arc::clone(&invoker.workers.here().slow_lane),

@@ -20,7 +20,7 @@ use tokio::task::AbortHandle;
 
 use crate::instrumentation::metering::Metering;
 use crate::instrumentation::metering::canaries::VersionCounts;
-pub use crate::instrumentation::metering::canaries::{CanaryId, RequestOutcome};
+pub use crate::instrumentation::metering::canaries::{CanaryId, RequestOutcome, Waiting};
 use crate::instrumentation::metering::history::{
     Counts, Excerpt, HISTORY_MINUTES, Selection, minute_of, start_of,
 };
@@ -137,6 +137,11 @@ impl Statistics {
         self.metering.canaries().update(id, |versions| {
             versions[usize::from(is_canary)].observe(client, outcome, micros);
         });
+    }
+
+    /// Counts a request as waiting for either version's response.
+    pub fn await_canary_response(&self, id: CanaryId, is_canary: bool, client: u64) -> Waiting {
+        self.metering.canaries().wait(id, is_canary, client)
     }
 
     /// Sums the counts of all nodes for a canary.

@@ -8,7 +8,6 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
-use super::HttpExchange;
 use super::call::{Call, Outcome, PartialOutcome};
 use super::prepared::PreparedModule;
 use super::time_limit::TimeLimit;
@@ -29,10 +28,7 @@ pub(super) async fn run(
     let limit = TimeLimit::of(&call);
     let memory = call.memory.clone();
     let secrets_version = pool.secrets_version(&call.function.namespace);
-    let http = call.http_request.clone().filter(|_| call.is_workers());
-    if let Some(http) = &http {
-        http.set_survives(true);
-    }
+    let _surviving = call.survive();
     let mut instance = match pool.take(&call, secrets_version) {
         Some(instance) => instance.with_call(call),
         None => {
@@ -44,7 +40,6 @@ pub(super) async fn run(
         instance: &mut instance,
         pool,
         partial: Some(partial),
-        http,
     };
     let served = {
         let guest = pin!(poll_fn(|cx| serving.instance.poll(cx)));
@@ -65,15 +60,10 @@ struct Serving<'a> {
     instance: &'a mut Reusable,
     pool: &'a IdlePool,
     partial: Option<&'a PartialOutcome>,
-    /// Set if the guest handles a disconnect itself.
-    http: Option<Arc<HttpExchange>>,
 }
 
 impl Drop for Serving<'_> {
     fn drop(&mut self) {
-        if let Some(http) = &self.http {
-            http.set_survives(false);
-        }
         if let Some(partial) = self.partial {
             let (outcome, _) = self.instance.stop(Discard::Cancelled);
             *partial.lock() = Some(outcome);

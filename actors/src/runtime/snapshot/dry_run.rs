@@ -355,6 +355,7 @@ pub(crate) fn anonymous_call(name: &FunctionName) -> Result<Call, String> {
         trigger: Trigger::Http,
         lineage: Lineage::ROOT,
         http_request: None,
+        client: None,
         input: INPUT.into(),
         memory: None,
         slow_lane: Arc::default(),

@@ -149,6 +149,7 @@ pub(crate) fn call(input: &[u8], lane: Arc<SlowLane>) -> Call {
         trigger: Trigger::Http,
         lineage: Lineage::ROOT,
         http_request: None,
+        client: None,
         input: Bytes::copy_from_slice(input),
         memory: None,
         slow_lane: lane,

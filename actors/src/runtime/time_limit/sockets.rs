@@ -159,6 +159,7 @@ mod tests {
         let mut call = crate::runtime::snapshot::anonymous_call(&function.name).unwrap();
         call.function = Arc::new(function);
         call.http_request = Some(Arc::clone(http));
+        call.client = Some(Arc::clone(http));
         call.connections = Connections::register(1, &Registry::new()).ok();
         let mut watch = SocketWatch::of(rules, &call).unwrap();
         let (client, server) = socket_pair("shop");

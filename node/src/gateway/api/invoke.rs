@@ -251,14 +251,7 @@ impl Api {
                 .invoke_streaming(invoke, request, held, is_head, keeps_length, tracker)
                 .await;
         }
-        invoke.http_request = match &held {
-            Held::Upload(upload) => {
-                let body = Arc::clone(&upload.body);
-                Some(HttpExchange::with(request, Some(body), false))
-            }
-            Held::Memory(_) => request.map(HttpExchange::new),
-        };
-        let output = self.platform.invoker().invoke(invoke).await?;
+        let output = self.invoke_whole(invoke, request, held).await?;
         // Yields to batch responses, but only after an invocation of under 1 ms. Otherwise batching gains little, and
         // the response would wait behind other long invocations.
         if output.duration_ms == 0 {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_actors::Platform;
-use orama_actors::reports::stats::{CanaryId, RequestOutcome};
+use orama_actors::reports::stats::{CanaryId, RequestOutcome, Waiting};
 use orama_actors::runtime::{RequestBody, StreamEnd};
 use orama_proto::ApiError;
 use orama_proto::http::HttpHead;
@@ -40,6 +40,8 @@ pub(super) struct Tracker {
     latency: Option<Duration>,
     /// What is counted if the request ends now. `None` while it says nothing about the version.
     outcome: Option<RequestOutcome>,
+    /// Set from the invocation until the response.
+    waiting: Option<Waiting>,
     pub(super) waits: Waits,
     /// The request body, if it is streamed.
     pub(super) body: Option<Arc<RequestBody>>,
@@ -53,6 +55,7 @@ impl Tracker {
             started: Instant::now(),
             latency: None,
             outcome: None,
+            waiting: None,
             waits: Waits::default(),
             body: None,
         })
@@ -61,6 +64,10 @@ impl Tracker {
     /// The function is invoked. A request that is dropped from now on has lost its client, which the function's log
     /// records as an error too.
     pub(super) fn invoked(&mut self) {
+        let client = &self.client;
+        let statistics = client.platform.statistics();
+        let id = client.canary.clone();
+        self.waiting = Some(statistics.await_canary_response(id, client.is_on_canary, client.hash));
         self.outcome = Some(RequestOutcome {
             has_failed: true,
             is_abandoned: true,
@@ -77,6 +84,7 @@ impl Tracker {
             // A request that the platform rejected says nothing about the version.
             Err(error) => Some(error.code.status()).filter(|status| *status >= 500),
         };
+        self.waiting = None;
         self.latency = Some(self.started.elapsed());
         self.outcome = status.map(|status| RequestOutcome {
             has_failed: status >= 500,

@@ -1,4 +1,4 @@
-//! Responses that go out before the function has finished: streams, and responses that precede background work.
+//! Invocations that can outlast their request: those with a stream or background work, and those whose client leaves.
 //!
 //! An invocation starts in its request's task. It moves to its own task only if it is still running when the response
 //! begins or the client leaves.
@@ -53,13 +53,42 @@ impl Drop for Client {
         {
             tracker.stream_ended(end);
         }
-        if self.http.survives() {
-            self.detach();
+        if self.invocation.is_some() && self.http.survives() {
+            // The function can still read a body that has arrived whole.
+            let upload = self.upload.take_if(|upload| upload.body.is_complete());
+            self.detach(upload);
         }
     }
 }
 
 impl Client {
+    /// An upgrade brings its own exchange in `invoke`.
+    fn new(
+        platform: Platform,
+        mut invoke: Invoke,
+        request: Option<Arc<str>>,
+        held: Held,
+        streams: bool,
+    ) -> Self {
+        let (share, upload) = match held {
+            Held::Memory(share) => (share, None),
+            Held::Upload(upload) => (None, Some(upload)),
+        };
+        let body = upload.as_ref().map(|upload| Arc::clone(&upload.body));
+        let exchange = || HttpExchange::with(request, body, streams);
+        let stops_at_suspension = streams && *invoke.principal != Principal::Admin;
+        Self {
+            http: Arc::clone(invoke.http_request.get_or_insert_with(exchange)),
+            tracker: None,
+            upload,
+            tenant: stops_at_suspension.then(|| (platform.clone(), invoke.namespace.clone())),
+            invocation: Some(Box::pin(async move {
+                let _share = share;
+                platform.invoker().invoke(invoke).await
+            })),
+        }
+    }
+
     /// Runs the invocation until it starts a response. Returns its result if it ends before that.
     async fn run(&mut self) -> Option<Result<InvokeOutput, ApiError>> {
         let http = &self.http;
@@ -71,7 +100,7 @@ impl Client {
             error = suspension(self.tenant.as_ref()) => Some(Err(error)),
         };
         let Some(result) = result else {
-            self.detach();
+            self.detach(None);
             return None;
         };
         self.invocation = None;
@@ -81,7 +110,7 @@ impl Client {
 
     /// Moves the invocation to its own task. A response is not polled while its client does not read, but the guest
     /// must still be able to time out.
-    fn detach(&mut self) {
+    fn detach(&mut self, upload: Option<Upload>) {
         let Some(invocation) = self.invocation.take() else {
             return;
         };
@@ -96,6 +125,7 @@ impl Client {
                 _ = suspension(tenant.as_ref()) => false,
             };
             http.end(is_complete);
+            drop(upload);
         });
     }
 
@@ -163,38 +193,31 @@ fn stream_error() -> ApiError {
 }
 
 impl Api {
+    /// Invokes a function whose response is sent when it has ended.
+    pub(super) async fn invoke_whole(
+        &self,
+        invoke: Invoke,
+        request: Option<Arc<str>>,
+        held: Held,
+    ) -> Result<InvokeOutput, ApiError> {
+        let mut client = Client::new(self.platform.clone(), invoke, request, held, false);
+        client.run().await.unwrap_or_else(|| Err(stream_error()))
+    }
+
     /// Invokes a function with `stream: true` or `compatibility: workers`. If it ends before it starts a response, its
     /// result or error is returned as for a non-streaming function. With `keeps_length`, a stream keeps its
-    /// `Content-Length`. An upgrade brings its own exchange in `invoke`.
+    /// `Content-Length`.
     pub(super) async fn invoke_streaming(
         &self,
-        mut invoke: Invoke,
+        invoke: Invoke,
         request: Option<Arc<str>>,
         held: Held,
         is_head: bool,
         keeps_length: bool,
         tracker: &mut Option<Box<Tracker>>,
     ) -> HttpResult {
-        let (share, upload) = match held {
-            Held::Memory(share) => (share, None),
-            Held::Upload(upload) => (None, Some(upload)),
-        };
-        let body = upload.as_ref().map(|upload| Arc::clone(&upload.body));
-        let exchange = || HttpExchange::with(request, body, true);
-        let http = Arc::clone(invoke.http_request.get_or_insert_with(exchange));
-        let platform = self.platform.clone();
         let request_id = invoke.request_id.clone();
-        let is_tenant = *invoke.principal != Principal::Admin;
-        let mut client = Client {
-            http,
-            tracker: None,
-            upload,
-            tenant: is_tenant.then(|| (platform.clone(), invoke.namespace.clone())),
-            invocation: Some(Box::pin(async move {
-                let _share = share;
-                platform.invoker().invoke(invoke).await
-            })),
-        };
+        let mut client = Client::new(self.platform.clone(), invoke, request, held, true);
         if let Some(result) = client.run().await {
             let result = result?;
             // See `Api::run`.

@@ -171,11 +171,12 @@ async fn disconnect_before_the_response_aborts_the_signal(app: &App) {
     let request = app
         .tenant
         .request(Method::GET, "/v1/invoke/shop/app/waiting");
-    let _upstream = tokio::select! {
+    let upstream = tokio::select! {
         response = request.send() => panic!("{response:?}"),
         upstream = app.held("/upstream") => upstream,
     };
     app.held("/background").await.release().await;
+    upstream.release().await;
     let record = until("the invocation is recorded", async || {
         let mut records = app.tenant.logs("app").await.invocations.into_iter();
         records.find(|record| log(record).contains("left early"))

@@ -226,11 +226,12 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
         reply = tenant.get(path) => panic!("{reply:?}"),
         accepted = gate.accept() => held = accepted.unwrap().0,
     }
-    until("the disconnect discards the instance", async || {
-        discarded(&node, "cancelled").await == 1.0
-    })
-    .await;
+    node.await_metric("orama_http_requests_abandoned_total", 1.0)
+        .await;
+    assert_eq!(discarded(&node, "cancelled").await, 0.0);
+    // The handler continues, until its request fails.
     drop(held);
+    node.await_metric("orama_invocations_running", 0.0).await;
 
     for (route, status, reason) in [
         ("throws", 500, "failure"),

@@ -139,7 +139,9 @@ pub(super) async fn queue_drops_callers_that_have_left(fixture: &Fixture, kind: 
     leaving.client.abort();
     node.await_metric("orama_invocations_abandoned_total", abandoned + 1.0)
         .await;
-    drop(holders);
+    for holder in &holders {
+        fixture.release(&holder.id).await;
+    }
     fixture.await_report(&patient.id, "done").await;
     assert_eq!(fixture.reports(&leaving.id, "started"), 0);
 }
@@ -194,6 +196,9 @@ pub(super) async fn time_limit_holds(fixture: &Fixture, kind: InvocationKind) {
 }
 
 pub(super) async fn code_learns_that_its_client_has_left(fixture: &Fixture, kind: InvocationKind) {
+    if matches!(kind, Request | NestedCall) {
+        return code_continues_without_its_client(fixture, kind).await;
+    }
     // A socket handles its events in order.
     let job = fixture
         .begin(
@@ -207,12 +212,22 @@ pub(super) async fn code_learns_that_its_client_has_left(fixture: &Fixture, kind
         .await;
     assert_eq!(fixture.reports(&job.id, "left"), 0);
     job.client.abort();
-    if matches!(kind, Request | NestedCall) {
-        let record = fixture.record(kind, &job.id).await;
-        assert!(record.error_message.contains("disconnected"), "{record:?}");
-    } else {
-        fixture.await_report(&job.id, "left").await;
-    }
+    fixture.await_report(&job.id, "left").await;
+}
+
+async fn code_continues_without_its_client(fixture: &Fixture, kind: InvocationKind) {
+    let disconnects = async || {
+        fixture
+            .node
+            .metric("orama_http_requests_abandoned_total")
+            .await
+    };
+    let job = fixture.begin(kind, "wait").await;
+    let before = disconnects().await;
+    job.client.abort();
+    await_at_least(before + 1.0, disconnects).await;
+    fixture.release(&job.id).await;
+    fixture.await_report(&job.id, "done").await;
 }
 
 /// `pass_through.rs` has the bodies that break off.

@@ -37,7 +37,8 @@ type Sample = (f64, f64);
 /// The affected clients, and the rate of affected requests in terms of clients.
 fn samples(traffic: &VersionTraffic, requests: u64, clients: u64) -> [Sample; 2] {
     let size = traffic.clients as f64;
-    let rate = requests as f64 / traffic.requests.max(1) as f64;
+    // Overdue requests are abandoned, but have not ended.
+    let rate = requests as f64 / traffic.requests.max(requests).max(1) as f64;
     // Busy clients are all affected eventually, and then only the rates differ. The cap keeps one client's retries
     // from counting as many clients.
     let by_rate = (clients as f64).min(rate * size);
