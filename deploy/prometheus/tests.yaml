@@ -293,6 +293,10 @@ tests:
         values: 100x60
       - series: orama_namespace_limit_used{instance="worker",namespace="shop",limit="requests"}
         values: 50x19 85x40
+      - series: orama_event_queue_usage_ratio{instance="2",namespace="shop",function="mailer",kind="events"}
+        values: 0.75x60
+      - series: orama_event_queue_usage_ratio{instance="2",namespace="shop",function="mailer",kind="dead_letters"}
+        values: 0.75x60
       - series: orama_namespace_storage_ratio{instance="2",namespace="shop",kind="database"}
         values: 0.5x60
       - series: orama_namespace_storage_ratio{instance="2",namespace="shop",kind="files"}
@@ -310,6 +314,25 @@ tests:
               description: >-
                 Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
                 with `orama namespace limits` if the load is legitimate.
+      - alertname: OramaEventQueueFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, tenant: shop, function: mailer}
+            exp_annotations:
+              runbook_url: docs/guides/triggers.md#pause-and-resume-event-delivery
+              summary: "The queue of shop/mailer is 75% full"
+              description: >-
+                At the limit, publishers to its topics get 429. Enable or repair the function, or discard its events
+                with `orama function disable mailer --discard`.
+      - alertname: OramaDeadLettersFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, tenant: shop, function: mailer}
+            exp_annotations:
+              runbook_url: docs/guides/triggers.md#dead-letters
+              summary: "The dead letters of shop/mailer near their limit"
+              description: >-
+                At the limit, the oldest are deleted. Retry or discard them with `orama function dead-letters`.
       - alertname: OramaTenantStorageNearLimit
         eval_time: 20m
         exp_alerts:

@@ -34,22 +34,6 @@ impl TriggerSource {
             Ok(Self::Schedule(format!("{}{zone} {cron}", ZONE_PREFIXES[0])))
         }
     }
-
-    /// A warning for a schedule that behaves differently in crontab, where a day needs to match only one of the two day
-    /// fields.
-    pub fn note(&self) -> Option<&'static str> {
-        let Self::Schedule(cron) = self else {
-            return None;
-        };
-        let fields: Vec<&str> = cron.split_whitespace().rev().collect();
-        let restricts = |field: Option<&&str>| field.is_some_and(|f| !f.starts_with(['*', '?']));
-        let restricts_both_days =
-            fields.len() >= 5 && restricts(fields.first()) && restricts(fields.get(2));
-        restricts_both_days.then_some(
-            "the schedule runs only on days that match both the day of the month and the day of the week; \
-             in crontab one of them is enough. To get that behaviour, add two triggers",
-        )
-    }
 }
 
 fn has_zone(cron: &str) -> bool {
@@ -79,22 +63,6 @@ pub struct TriggerRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn schedules_that_mean_something_else_in_crontab_have_a_note() {
-        for (cron, has_note) in [
-            ("0 0 13 * FRI", true),
-            ("0 0 0 13 * 5", true),
-            ("CRON_TZ=Europe/Berlin 0 0 1-7 * MON", true),
-            ("0 0 13 * *", false),
-            ("0 0 */2 * MON", false),
-            ("0 0 ? * MON", false),
-            ("@daily", false),
-        ] {
-            let source = TriggerSource::Schedule(cron.into());
-            assert_eq!(source.note().is_some(), has_note, "{cron}");
-        }
-    }
 
     #[test]
     fn schedule_takes_one_time_zone() {

@@ -1,7 +1,7 @@
 //! Metrics of events.
 
 use orama_proto::metrics::Counters;
-use prometheus::{Gauge, Histogram, IntCounter, IntGauge};
+use prometheus::{Gauge, GaugeVec, Histogram, IntCounter, IntGauge};
 
 orama_proto::metrics! {
     pub(super) struct Metrics {
@@ -29,6 +29,8 @@ orama_proto::metrics! {
         pub(super) waiting: IntGauge("orama_events_waiting"),
         /// Queued events that are held because their function is disabled or keeps failing.
         pub(super) held: IntGauge("orama_events_held"),
+        /// How much of their limit a function's `events` or `dead_letters` use, from a half on.
+        pub(super) usage: GaugeVec("orama_event_queue_usage_ratio", &["namespace", "function", "kind"]),
         /// Dead letters deleted because their function exceeded its dead letter size limit.
         pub(super) dropped: IntCounter("orama_dead_letters_dropped_total"),
         /// How long the oldest queued event has been due.

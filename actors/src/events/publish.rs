@@ -1,5 +1,6 @@
 //! Publishes messages: stores an event for each triggered function, then delivers to current subscribers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,10 +17,11 @@ use super::gaps::Gaps;
 use super::metrics::Metrics;
 use super::queue::Queue;
 use super::queue::caller::EventCaller;
+use super::queue::guard::Guard;
 use super::queue::statements::{self, NewEvent, Receiver, split_transactions};
 use super::queue::subject::Subject;
-use crate::database::SqlCaller;
 use crate::database::tables::{Headroom, IntoSqlValue, returned_row, violating_statement};
+use crate::database::{SqlCaller, TransactionRequest};
 use crate::errors;
 use crate::instrumentation::metering::{Metering, Quantity};
 use crate::metadata::Metadata;
@@ -137,25 +139,31 @@ impl Topics {
                 .add_events(&namespace, &request_id, transaction)
                 .await
             {
+                let mut error = self.queue.rejected(&failure);
+                if failure.guard == Some(Guard::QueueCapacity) {
+                    let topics = BTreeSet::from_iter(messages.iter().map(|it| &it.topic));
+                    error.message = self.full_message(&namespace, topics).await;
+                }
                 if stored > 0 || failure.error.code == SqlCode::OutcomeUnknown {
                     let topics = messages.into_iter().map(|message| message.topic).collect();
                     self.gaps.report(&namespace, topics).await;
                 }
-                return Err(self.queue.rejected(&failure));
+                return Err(error);
             }
         }
         self.deliver(&namespace, messages).await
     }
 
-    /// Commits a transaction and publishes a message, or does neither. In the message, `{{seq}}` becomes a number
-    /// that grows with each such transaction of the namespace. It must not be cancelled: see [`Detached`].
+    /// Commits a transaction and publishes a message, or does neither. Unless the message is literal, its `{{seq}}`
+    /// becomes a number that grows with each such transaction of the namespace. It must not be cancelled: see
+    /// [`Detached`].
     ///
     /// # Errors
     /// As `Sql::execute`, and `UNAVAILABLE` when too many events wait.
     pub(crate) async fn execute_and_publish(
         &self,
         publisher: Publisher<'_>,
-        mut ops: Vec<SqlOp>,
+        request: TransactionRequest,
         topic: Topic,
         template: &str,
         (deadline, caller): (std::time::Instant, SqlCaller<'_>),
@@ -165,6 +173,8 @@ impl Topics {
             sequence: u64,
         }
 
+        let mut ops = request.ops;
+        let has_placeholder = !request.is_literal && template.contains(SEQUENCE_PLACEHOLDER);
         let caller_ops = ops.len();
         if caller_ops > OPS_WITH_MESSAGE_MAX {
             let message = format!(
@@ -173,7 +183,10 @@ impl Topics {
             return Err(SqlError::new(SqlCode::TooManyStatements, message));
         }
         // Check the worst-case size: a sequence number can be 13 bytes longer than its placeholder.
-        let max_len = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
+        let mut max_len = template.len();
+        if has_placeholder {
+            max_len += template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
+        }
         check_message(&topic, max_len).map_err(|error| SqlError::invalid(error.message))?;
         self.meta
             .resync()
@@ -181,7 +194,14 @@ impl Topics {
             .await
             .map_err(|error| SqlError::new(SqlCode::Unavailable, error.to_string()))?;
         ops.push(statements::next_sequence());
-        let input = std::iter::once_with(|| template.into_sql_value());
+        let input = std::iter::once_with(|| {
+            // The statement replaces the placeholder only in text.
+            if has_placeholder {
+                template.into_sql_value()
+            } else {
+                SqlValue::Blob(template.into())
+            }
+        });
         ops.extend(self.queue_events(publisher, &topic, input));
         let written = self
             .queue
@@ -198,7 +218,10 @@ impl Topics {
         let index = written.index;
         // After the caller's statements and the sequence number, only a full queue violates a constraint.
         if violating_statement(&written.outcome).is_some_and(|failed| failed > caller_ops) {
-            return Err(self.queue.full_sql_error());
+            self.metrics.rejected.inc();
+            let message = self.full_message(publisher.namespace, [&topic]).await;
+            let message = format!("{message}; nothing was changed");
+            return Err(SqlError::new(SqlCode::Unavailable, message));
         }
         let mut results = match written.outcome {
             SqlOutcome::Committed(results) => results,
@@ -211,7 +234,11 @@ impl Topics {
         };
         let SequenceRow { sequence } = returned_row(&results, caller_ops)?;
         results.truncate(caller_ops);
-        let data = template.replace(SEQUENCE_PLACEHOLDER, &sequence.to_string());
+        let data = if has_placeholder {
+            template.replace(SEQUENCE_PLACEHOLDER, &sequence.to_string())
+        } else {
+            template.to_owned()
+        };
         let message = vec![Message::new(topic, data)];
         let delivered = self.deliver(publisher.namespace, message).await;
         let outcome = SqlOutcome::Committed(results);
@@ -219,6 +246,19 @@ impl Topics {
             written: Written { index, outcome },
             message: Some((sequence, delivered.err().map(|error| error.message))),
         })
+    }
+
+    /// The error for messages on these topics that have found a queue full.
+    async fn full_message<'a>(
+        &self,
+        namespace: &Namespace,
+        topics: impl IntoIterator<Item = &'a Topic>,
+    ) -> String {
+        let receivers = topics
+            .into_iter()
+            .flat_map(|topic| self.triggered_functions(namespace, topic));
+        let functions = Vec::from_iter(receivers.map(|receiver| receiver.function));
+        self.queue.full_message(namespace, &functions).await
     }
 
     /// Delivers messages to current subscribers.
@@ -285,7 +325,6 @@ impl Topics {
                 functions.push(Receiver {
                     function: function.clone(),
                     trigger: Some(trigger.record.id.clone()),
-                    is_paused,
                 });
             }
         }

@@ -58,7 +58,11 @@ impl Triggers {
         function: &FunctionName,
         source: TriggerSource,
     ) -> Result<(String, bool), ApiError> {
-        check_trigger(&source)?;
+        let existing = self.meta.triggers(namespace, Some(function));
+        // The rules may have become stricter since an existing trigger was added.
+        if existing.iter().all(|it| it.record.source != source) {
+            check_trigger(&source)?;
+        }
         self.queue.expect_events(namespace).await?;
         let trigger = TriggerRecord {
             id: orama_proto::time_ordered_id(),

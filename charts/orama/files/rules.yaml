@@ -516,6 +516,27 @@ groups:
           description: >-
             `orama function triggers list NAME` shows the last error, and `orama function dead-letters list
             NAME` lists the dead letters. You can redeliver them to the function.
+      - alert: OramaEventQueueFilling
+        expr: >-
+          max by (cluster_id, namespace, function) (orama_event_queue_usage_ratio{kind="events"}
+          * on (instance) group_left (cluster_id) orama:member) > 0.5
+        labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
+        annotations:
+          runbook_url: docs/guides/triggers.md#pause-and-resume-event-delivery
+          summary: "The queue of {{ $labels.namespace }}/{{ $labels.function }} is {{ $value | humanizePercentage }} full"
+          description: >-
+            At the limit, publishers to its topics get 429. Enable or repair the function, or discard its events with
+            `orama function disable {{ $labels.function }} --discard`.
+      - alert: OramaDeadLettersFilling
+        expr: >-
+          max by (cluster_id, namespace, function) (orama_event_queue_usage_ratio{kind="dead_letters"}
+          * on (instance) group_left (cluster_id) orama:member) > 0.5
+        labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
+        annotations:
+          runbook_url: docs/guides/triggers.md#dead-letters
+          summary: "The dead letters of {{ $labels.namespace }}/{{ $labels.function }} near their limit"
+          description: >-
+            At the limit, the oldest are deleted. Retry or discard them with `orama function dead-letters`.
       - alert: OramaEventsRefused
         expr: >-
           sum by (cluster_id) (increase(orama_events_refused_total[5m])
@@ -526,8 +547,7 @@ groups:
           runbook_url: docs/guides/triggers.md#pause-and-resume-event-delivery
           summary: "Messages are rejected because an event queue is full"
           description: >-
-            A function has reached its limit of queued events. `orama function disable NAME` lets publishing
-            continue and keeps the events queued.
+            A function has reached its limit of queued events. OramaEventQueueFilling names it.
       - alert: OramaDeadLettersDropped
         expr: >-
           sum by (cluster_id) (increase(orama_dead_letters_dropped_total[15m])

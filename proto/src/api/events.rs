@@ -65,7 +65,7 @@ pub struct AddTriggerRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// A cron expression of five or six fields. It is in UTC unless it has a time zone prefix, as in
-    /// `CRON_TZ=Europe/Berlin 0 3 * * *`. If both day fields are set, a day must match both.
+    /// `CRON_TZ=Europe/Berlin 0 3 * * *`. Only one of the day fields may be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron_expression: Option<String>,
 }
@@ -178,6 +178,9 @@ pub struct QueueInfo {
     pub waiting: u64,
     /// Their size in bytes, as it counts towards the queue's limit.
     pub waiting_bytes: u64,
+    /// How much of its limit the queue uses. From 1, new events are rejected.
+    #[serde(default)]
+    pub usage: f64,
     /// When the event at the head of the queue was created; null if the queue is empty.
     pub oldest_at: Option<Timestamp>,
     /// The number of dead letters.

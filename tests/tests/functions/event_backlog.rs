@@ -177,53 +177,63 @@ async fn counts(node: &Node, tenant: &Tenant) -> (u64, u64, u64) {
     (waiting, count("total"), count("dropped"))
 }
 
+/// Publishes large messages until one is rejected or `count` are accepted. Returns their number, and the rejection.
+async fn publish_large(tenant: &Tenant, count: u64) -> (u64, String) {
+    let data = STANDARD.encode(vec![b'x'; 200 * 1024]);
+    let body = json!({"topic": "orders", "data_base64": data});
+    let mut accepted = 0;
+    while accepted < count {
+        let reply = tenant.json(Method::POST, "/v1/pubsub/publish", &body).await;
+        match reply.status {
+            200 => accepted += 1,
+            429 => return (accepted, reply.text().to_owned()),
+            // Large writes may be throttled.
+            status => assert_eq!(status, 503),
+        }
+    }
+    (accepted, String::new())
+}
+
 #[tokio::test]
-async fn backlog_of_a_disabled_function_does_not_block_publishing() {
+async fn a_full_queue_rejects_publishers_and_loses_no_event() {
     // With this database size, each function may queue about 16 MiB of events.
     let builder = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "128000000");
     let node = builder.start().await;
     let tenant = node.tenant("shop").await;
     deploy(&tenant, "mailer", "orders", 0).await;
-    let disable = "/v1/functions/mailer/disable";
-    tenant.call(Method::POST, disable, "").await.expect(200);
-    let data = STANDARD.encode(vec![b'x'; 900 * 1024]);
-    let body = json!({"topic": "orders", "data_base64": data});
-    let message_count = 60;
-    for _ in 0..message_count {
-        until(
-            "publishing is rejected",
-            Duration::from_secs(30),
-            async || {
-                let published = tenant.json(Method::POST, "/v1/pubsub/publish", &body);
-                let status = published.await.status;
-                // Large writes may be throttled with 503.
-                assert!([200, 503].contains(&status), "{status}");
-                status == 200
-            },
-        )
+    let orama = Orama::for_tenant(&tenant);
+    orama.ok(&["function", "disable", "mailer"]).await;
+    let await_usage = async |kind: &str| {
+        let labels = format!(r#"function="mailer",kind="{kind}",namespace="shop""#);
+        let series = format!("orama_event_queue_usage_ratio{{{labels}}} 0.");
+        until("the alert has no series", PATIENCE, async || {
+            node.metrics_text().await.contains(&series)
+        })
         .await;
-    }
-    until(
-        "the counts do not add up",
-        Duration::from_secs(30),
-        async || {
-            let (waiting, dead, dropped) = counts(&node, &tenant).await;
-            let is_within_quota = waiting <= 18 && dead <= 18;
-            is_within_quota && waiting + dead + dropped == message_count
-        },
-    )
+    };
+    assert_eq!(publish_large(&tenant, 50).await.0, 50);
+    await_usage("events").await;
+
+    let (more, rejection) = publish_large(&tenant, 200).await;
+    let accepted = 50 + more;
+    let way_out = "function disable mailer --discard";
+    assert!(rejection.contains(way_out), "{accepted}: {rejection}");
+    let queues = tenant.get("/v1/queues").await.expect(200).json();
+    assert!(queues["queues"][0]["usage"].as_f64().unwrap() >= 1.0);
+    until("an event is missing", PATIENCE, async || {
+        counts(&node, &tenant).await == (accepted, 0, 0)
+    })
     .await;
-    let (_, _, dropped) = counts(&node, &tenant).await;
-    assert_eq!(
-        node.metric("orama_dead_letters_dropped_total").await as u64,
-        dropped
-    );
-    assert!(
-        dropped > 0
-            && node
-                .log()
-                .contains("dead letters of a function were deleted")
-    );
+
+    // Dead letters reject no publisher, and their oldest are deleted at the limit.
+    orama.ok(&Vec::from_iter(way_out.split(' '))).await;
+    until("the counts do not add up", PATIENCE, async || {
+        let (waiting, dead, dropped) = counts(&node, &tenant).await;
+        waiting == 0 && dropped > 0 && dead + dropped == accepted
+    })
+    .await;
+    await_usage("dead_letters").await;
+    assert_eq!(publish_large(&tenant, 20).await.0, 20);
 }
 
 #[tokio::test]

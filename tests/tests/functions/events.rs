@@ -297,8 +297,18 @@ async fn cli_manages_triggers_and_dead_letters() {
     run_triggers(&["add", "job", "--schedule", "*/5 * * * *"]).await;
     let fridays = ["--schedule", "0 0 13 * FRI", "--timezone", "Asia/Tokyo"];
     let add = [&["function", "triggers", "add", "job"], &fridays[..]].concat();
-    let added = orama.run(&add).await.expect_code(0);
-    assert!(added.stderr.contains("in crontab one of them"), "{added:?}");
+    let refused = orama.run(&add).await;
+    let advice = r#"add two triggers: "0 0 13 * *" and "0 0 * * FRI""#;
+    assert!(refused.stderr.contains(advice), "{refused:?}");
+    run_triggers(&[
+        "add",
+        "job",
+        "--schedule",
+        "0 0 13 * *",
+        "--timezone",
+        "Asia/Tokyo",
+    ])
+    .await;
     let next = orama.json(&["function", "triggers", "list", "job"]).await;
     let next = &next["triggers"][2];
     // The thirteenth begins in Tokyo at 15:00 UTC of the day before.

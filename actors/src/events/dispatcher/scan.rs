@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use orama_proto::limits::{EVENTS_WAITING_DAYS, EVENTS_WAITING_MAX, QUEUE_BATCH_MAX};
+use orama_proto::limits::{EVENTS_WAITING_DAYS, QUEUE_BATCH_MAX};
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Timestamp};
@@ -13,15 +13,20 @@ use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Timestamp};
 use super::Dispatcher;
 use super::batches::NO_CONSUMER;
 use super::concurrency::Running;
-use super::state::{DatabaseServer, HandledEvent};
+use super::state::{DatabaseServer, HandledEvent, Usage};
 use super::throttle::Throttles;
-use crate::events::queue::due::{DueQuery, Expiry, FunctionEvents};
+use crate::events::queue::capacity::queue_usage;
+use crate::events::queue::due::{DueQuery, FunctionEvents};
 use crate::events::queue::event::Event;
 use crate::events::queue::subject::Subject;
 use crate::events::time::after;
 
 /// How often the events of a disabled function are checked for expiry.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// A queue or its dead letters have a metric of their own from this share of their limit.
+const REPORTED_USAGE: f64 = 0.5;
+/// How often that metric is updated, because discarding dead letters causes no scan.
+const USAGE_INTERVAL: Duration = Duration::from_secs(30);
 /// The pause after dead letters could not be deleted, or timers could not be queued.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of a function's events that one scan expires.
@@ -84,7 +89,7 @@ impl Dispatcher {
             limit: batch,
             held: &[&held.waiting[..], &paused, running.limited()].concat(),
             probing: &held.probing,
-            dead_bytes: max_bytes,
+            dead_bytes: (max_bytes as f64 * REPORTED_USAGE) as u64,
         };
         let due = self.due_in_order(database, server, &query).await?;
 
@@ -117,8 +122,14 @@ impl Dispatcher {
                 }
             }
             scan.limit_dead_letters(backlog).await;
-            scan.expire(backlog, is_held).await?;
+            scan.expire(backlog).await?;
         }
+        let usages = due.functions.iter().flat_map(|it| usages(it, max_bytes));
+        let usages = Vec::from_iter(usages);
+        if !usages.is_empty() {
+            scan.result.wake_at(Some(after(now, USAGE_INTERVAL)));
+        }
+        self.update_usages(server, namespace, usages);
 
         // Nothing below may fail, because the selected events already count as running.
         let read_count = due.events.len();
@@ -195,22 +206,24 @@ impl Scan<'_> {
         }
     }
 
-    /// Selects the events of a function that become dead letters without an attempt.
-    async fn expire(&mut self, backlog: &FunctionEvents, is_held: bool) -> Result<(), SqlError> {
+    /// Selects the events of a function that have waited too long, and become dead letters without an attempt.
+    async fn expire(&mut self, backlog: &FunctionEvents) -> Result<(), SqlError> {
         let dispatcher = self.dispatcher;
         let now = Timestamp::settled();
-        let Some(expiry) = expiry_of(backlog, is_held, self.max_bytes, now) else {
+        let Some(latest_due) = expired_until(backlog, now) else {
             return Ok(());
         };
         let events = dispatcher.queue.oldest(
             &self.database.namespace,
             &backlog.function,
-            expiry,
+            latest_due,
             self.in_flight,
             EXPIRY_BATCH_MAX,
         );
         for event in events.await? {
-            let expired = HandledEvent::expired(event, report_expiry(expiry, backlog), dispatcher);
+            let reason = format!("it waited for {EVENTS_WAITING_DAYS} days");
+            let error = ApiError::new(ErrorCode::Conflict, reason);
+            let expired = HandledEvent::expired(event, error, dispatcher);
             self.result.expired.push(expired);
         }
         Ok(())
@@ -284,38 +297,32 @@ impl Scan<'_> {
     }
 }
 
-/// Whether events of a function must expire. A function that is merely slow keeps a full queue, and publishers are
-/// rejected instead.
-fn expiry_of(
-    backlog: &FunctionEvents,
-    is_held: bool,
-    max_bytes: u64,
-    now: Timestamp,
-) -> Option<Expiry> {
+/// The latest due time of the function's events that expire, if any do.
+fn expired_until(backlog: &FunctionEvents, now: Timestamp) -> Option<Timestamp> {
     let max_age = EVENTS_WAITING_DAYS * 24 * 3600 * 1_000_000;
     let cutoff = now.0.saturating_sub(max_age);
-    if backlog.oldest.is_some_and(|oldest| oldest < cutoff) {
-        return Some(Expiry::TooOld(Timestamp(cutoff)));
-    }
-    // Start expiring at 90% of the limit, so that publishers are not rejected in the meantime.
-    let is_full =
-        backlog.waiting > EVENTS_WAITING_MAX / 10 * 9 || backlog.waiting_bytes > max_bytes / 10 * 9;
-    (is_held && is_full).then_some(Expiry::Full(now))
+    backlog
+        .oldest
+        .filter(|oldest| *oldest < cutoff)
+        .map(|_| Timestamp(cutoff))
 }
 
-/// Returns the error of an event that expires, and warns of a full queue.
-fn report_expiry(expiry: Expiry, backlog: &FunctionEvents) -> ApiError {
-    let reason = match expiry {
-        Expiry::TooOld(_) => format!("it waited for {EVENTS_WAITING_DAYS} days"),
-        Expiry::Full(_) => {
-            static LIMITER: LogLimiter = LogLimiter::new();
-            if LIMITER.due() {
-                tracing::warn!(function = %backlog.function, waiting = backlog.waiting, "too many events wait for a function that is disabled or keeps failing: the oldest become dead letters");
-            }
-            "too many events waited for the function, which was disabled or kept failing".to_owned()
-        }
-    };
-    ApiError::new(ErrorCode::Conflict, reason)
+fn usages(backlog: &FunctionEvents, max_bytes: u64) -> impl Iterator<Item = Usage> {
+    let ratios = [
+        (
+            "events",
+            queue_usage(backlog.waiting, backlog.waiting_bytes, max_bytes),
+        ),
+        ("dead_letters", backlog.dead_bytes as f64 / max_bytes as f64),
+    ];
+    let reported = ratios
+        .into_iter()
+        .filter(|(_, ratio)| *ratio >= REPORTED_USAGE);
+    reported.map(|(kind, ratio)| Usage {
+        function: backlog.function.clone(),
+        kind,
+        ratio,
+    })
 }
 
 #[cfg(test)]
@@ -325,31 +332,18 @@ mod tests {
     const DAY: u64 = 24 * 3600 * 1_000_000;
 
     #[test]
-    fn events_expire_when_old_or_when_a_held_queue_is_nearly_full() {
+    fn events_expire_only_by_their_age() {
         let now = Timestamp(100 * DAY);
-        let cutoff = |waiting, waiting_bytes, days, is_held| {
-            let backlog = FunctionEvents {
-                function: FunctionName::parse("f").unwrap(),
-                waiting,
-                waiting_bytes,
-                dead_bytes: 0,
-                oldest: Some(now.0 - days * DAY),
-                next: None,
-            };
-            expiry_of(&backlog, is_held, 1_000, now)
+        let backlog = |days| FunctionEvents {
+            function: FunctionName::parse("f").unwrap(),
+            waiting: u64::MAX,
+            waiting_bytes: u64::MAX,
+            dead_bytes: 0,
+            oldest: Some(now.0 - days * DAY),
+            next: None,
         };
-        for is_held in [false, true] {
-            assert_eq!(cutoff(1, 1, 29, is_held), None);
-            let old = Timestamp(now.0 - EVENTS_WAITING_DAYS * DAY);
-            assert_eq!(cutoff(1, 1, 31, is_held), Some(Expiry::TooOld(old)));
-        }
-        // A function that is merely slow keeps its events.
-        assert_eq!(cutoff(EVENTS_WAITING_MAX, 1_000, 1, false), None);
-        assert_eq!(
-            cutoff(EVENTS_WAITING_MAX, 1, 1, true),
-            Some(Expiry::Full(now))
-        );
-        assert_eq!(cutoff(1, 901, 1, true), Some(Expiry::Full(now)));
-        assert_eq!(cutoff(1, 900, 1, true), None);
+        assert_eq!(expired_until(&backlog(29), now), None);
+        let old = Timestamp(now.0 - EVENTS_WAITING_DAYS * DAY);
+        assert_eq!(expired_until(&backlog(31), now), Some(old));
     }
 }

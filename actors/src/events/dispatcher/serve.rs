@@ -240,6 +240,7 @@ impl Dispatcher {
         servers.remove(database);
         drop(servers);
         self.update_gauges(server, (0, 0, 0), None);
+        self.update_usages(server, &database.namespace, Vec::new());
         true
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use orama_proto::{ApiError, Timestamp};
+use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Dispatcher;
@@ -27,6 +28,15 @@ pub(super) struct DatabaseServer {
     timers: AtomicU64,
     /// Whether it has had ordered events, so that its reads must be linearizable.
     pub(super) has_ordered: AtomicBool,
+    /// The series of the metric of usage.
+    usages: Mutex<Vec<Usage>>,
+}
+
+/// How much of their limit a function's events or dead letters use.
+pub(super) struct Usage {
+    pub(super) function: FunctionName,
+    pub(super) kind: &'static str,
+    pub(super) ratio: f64,
 }
 
 /// An event whose function has ended.
@@ -110,6 +120,32 @@ impl Dispatcher {
         metrics.timers.add(change(&server.timers, timers));
         let oldest = oldest.map_or(0, |at| at.0);
         server.oldest.store(oldest, Ordering::Relaxed);
+    }
+
+    /// Replaces a namespace's series in the metric of usage.
+    pub(super) fn update_usages(
+        &self,
+        server: &DatabaseServer,
+        namespace: &Namespace,
+        usages: Vec<Usage>,
+    ) {
+        let gauge = &self.metrics.usage;
+        let mut reported = server.usages.lock();
+        let is_kept = |old: &Usage| {
+            usages
+                .iter()
+                .any(|it| it.function == old.function && it.kind == old.kind)
+        };
+        for old in reported.iter().filter(|old| !is_kept(old)) {
+            // A namespace of the same name may have removed it.
+            let _ =
+                gauge.remove_label_values(&[namespace.as_str(), old.function.as_str(), old.kind]);
+        }
+        for usage in &usages {
+            let labels = [namespace.as_str(), usage.function.as_str(), usage.kind];
+            gauge.with_label_values(&labels).set(usage.ratio);
+        }
+        *reported = usages;
     }
 
     pub(super) fn update_oldest_metric(&self) {

@@ -1,9 +1,13 @@
 //! The size limits of queues, timers and results, and the errors for exceeding them.
 
 use orama_proto::function::FunctionStatus;
-use orama_proto::limits::{DURABLE_SHARE, EVENTS_SHARE, EVENTS_SHARE_MIN_BYTES};
-use orama_proto::sql::{SqlCode, SqlError, SqlOp};
+use orama_proto::limits::{
+    DURABLE_SHARE, EVENTS_SHARE, EVENTS_SHARE_MIN_BYTES, EVENTS_WAITING_MAX,
+};
+use orama_proto::sql::SqlOp;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, platform_sql};
+use serde::Deserialize;
+use serde_json::json;
 
 use super::Queue;
 use super::guard::{Guard, WriteError};
@@ -21,6 +25,11 @@ const OVER_QUOTA_RETRY_SECS: f64 = 60.0;
 pub(crate) fn check_durable_bytes(quota: u64) -> SqlOp {
     let sql = concat!(platform_sql!(QUOTA_GUARD), " WHERE bytes > ?1");
     platform_op(sql, params![quota])
+}
+
+/// How much of its limit a function's queue uses, where 1 is all.
+pub(crate) fn queue_usage(waiting: u64, bytes: u64, max_bytes: u64) -> f64 {
+    (waiting as f64 / EVENTS_WAITING_MAX as f64).max(bytes as f64 / max_bytes as f64)
 }
 
 impl Queue {
@@ -66,9 +75,33 @@ impl Queue {
         }
     }
 
-    /// The error for a function whose transaction has found the queue full.
-    pub(crate) fn full_sql_error(&self) -> SqlError {
-        self.metrics.rejected.inc();
-        SqlError::new(SqlCode::Unavailable, format!("{FULL}; nothing was changed"))
+    /// Names the one of these functions whose queue is fullest, and the ways out.
+    pub(crate) async fn full_message(
+        &self,
+        namespace: &Namespace,
+        functions: &[FunctionName],
+    ) -> String {
+        #[derive(Deserialize)]
+        struct Row {
+            function: FunctionName,
+        }
+        let sql = "SELECT function FROM _orama_event_counts WHERE function IN (SELECT value FROM json_each(?1)) \
+            ORDER BY max(1.0 * waiting / ?2, 1.0 * waiting_bytes / ?3) DESC LIMIT 1";
+        let args = params![
+            json!(functions),
+            EVENTS_WAITING_MAX,
+            self.max_bytes(namespace)
+        ];
+        // The message is rejected in any case, so a failed lookup only makes the error less exact.
+        let rows: Vec<Row> = self
+            .api_rows(namespace, sql, args)
+            .await
+            .unwrap_or_default();
+        rows.first().map_or(FULL.to_owned(), |Row { function }| {
+            format!(
+                "too many events wait for the function {function}: enable or repair it, or discard its events with \
+                 `orama function disable {function} --discard`"
+            )
+        })
     }
 }

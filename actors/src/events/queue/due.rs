@@ -50,14 +50,6 @@ const BY_TIME: &str = events_where!(
 const OLDEST: &str = events_where!(
     "function = ?1 AND due <= ?2 AND id NOT IN (SELECT value FROM json_each(?3)) ORDER BY due, id LIMIT ?4"
 );
-/// Like [`OLDEST`], without the messages of named queues. To bound the cost of skipping them, it reads only both ends
-/// of the backlog. Every new event passes the newer end, so a backlog of messages cannot hide them all.
-const OLDEST_EXCEPT_MESSAGES: &str = events_where!(
-    "id IN (SELECT id FROM (SELECT id FROM _orama_events WHERE function = ?1 AND due <= ?2 ORDER BY due, id LIMIT 1000) \
-     UNION SELECT id FROM (SELECT id FROM _orama_events WHERE function = ?1 AND due <= ?2 \
-     ORDER BY due DESC, id DESC LIMIT 1000)) \
-     AND kind != 'queue' AND id NOT IN (SELECT value FROM json_each(?3)) ORDER BY due, id LIMIT ?4"
-);
 /// Up to `?5` messages of queue `?2` that are due or wait for a batch, which takes at most a minute. The inner LIMIT
 /// bounds the cost of a backlog in another queue of the function.
 const BATCH: &str = events_where!(
@@ -129,14 +121,6 @@ pub(crate) struct FunctionEvents {
     pub(crate) oldest: Option<u64>,
     /// The next future due time.
     pub(crate) next: Option<u64>,
-}
-
-/// Why events of a function expire, with the latest due time of those that do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Expiry {
-    TooOld(Timestamp),
-    /// Makes room for new events. Messages of named queues stay, because their senders are rejected instead.
-    Full(Timestamp),
 }
 
 fn row_ids(in_flight: &HashMap<i64, usize>) -> SqlValue {
@@ -241,17 +225,13 @@ impl Queue {
         &self,
         namespace: &Namespace,
         function: &FunctionName,
-        expiry: Expiry,
+        latest_due: Timestamp,
         in_flight: &HashMap<i64, usize>,
         limit: usize,
     ) -> Result<Vec<Event>, SqlError> {
-        let (sql, due) = match expiry {
-            Expiry::TooOld(due) => (OLDEST, due),
-            Expiry::Full(due) => (OLDEST_EXCEPT_MESSAGES, due),
-        };
-        let args = params![function, due, row_ids(in_flight), limit];
+        let args = params![function, latest_due, row_ids(in_flight), limit];
         let results = self
-            .read(namespace, vec![(sql, args)], ReadLevel::None)
+            .read(namespace, vec![(OLDEST, args)], ReadLevel::None)
             .await?;
         results.first().map_or(Ok(Vec::new()), read_rows)
     }

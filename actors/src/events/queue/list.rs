@@ -5,6 +5,7 @@ use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 use serde::Deserialize;
 
 use super::Queue;
+use super::capacity::queue_usage;
 use crate::database::tables::params;
 
 const LISTED_MAX: usize = 1_000;
@@ -35,6 +36,7 @@ impl Queue {
         };
         let rows = rows.into_iter().take(LISTED_MAX).filter(is_listed);
         let queues = rows.map(|row| QueueInfo {
+            usage: queue_usage(row.waiting, row.waiting_bytes, self.max_bytes(namespace)),
             function: row.function.into(),
             waiting: row.waiting,
             waiting_bytes: row.waiting_bytes,

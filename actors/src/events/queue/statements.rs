@@ -34,8 +34,6 @@ pub(crate) struct Receiver {
     pub(crate) function: FunctionName,
     /// The id of the trigger that starts it, if any.
     pub(crate) trigger: Option<String>,
-    /// Whether the function is disabled. A full queue then rejects no event, and its oldest events become dead letters.
-    pub(crate) is_paused: bool,
 }
 
 impl Receiver {
@@ -44,7 +42,6 @@ impl Receiver {
         Self {
             function: function.clone(),
             trigger: None,
-            is_paused: false,
         }
     }
 
@@ -108,7 +105,7 @@ pub(crate) fn split_transactions(ops: Vec<SqlOp>) -> Vec<Vec<SqlOp>> {
 const ADD: &str = concat!(
     insert_events!(),
     " SELECT CASE WHEN NOT EXISTS (SELECT 1 FROM json_each(?10) AS f JOIN _orama_event_counts AS c \
-     ON c.function = f.value ->> 0 WHERE f.value ->> 2 AND (c.waiting >= ?11 OR c.waiting_bytes >= ?12)) \
+     ON c.function = f.value ->> 0 WHERE c.waiting >= ?11 OR c.waiting_bytes >= ?12) \
      THEN ?1 END, value ->> 0, ?2, ?3, value ->> 1, ?4, ?5, ?6, ?7, ?8, \
      CAST(unixepoch('now', 'subsec') * 1000000 AS INTEGER), 0, \
      CASE typeof(?9) WHEN 'blob' THEN ?9 ELSE CAST(replace(?9, '{{seq}}', \
@@ -122,7 +119,7 @@ const ADD: &str = concat!(
 pub(crate) fn add(new: NewEvent<'_>, max_bytes: u64) -> SqlOp {
     let functions = new.functions.iter().map(|receiver| {
         let source = receiver.source(new.subject);
-        json!([receiver.function, source, u8::from(!receiver.is_paused)])
+        json!([receiver.function, source])
     });
     let functions = serde_json::Value::from_iter(functions);
     let args = params![

@@ -63,13 +63,14 @@ impl Schedule {
         }
     }
 
-    /// Like [`Self::parse`], but stricter, for new schedules. It rejects steps that exceed their field's range, which
-    /// releases before 0.2.7 accepted, and explains how to rewrite a descending range.
+    /// Like [`Self::parse`], but stricter, for new schedules. It rejects what earlier releases have stored: steps that
+    /// exceed their field's range, and two day fields. It also explains how to rewrite a descending range.
     pub fn parse_new(text: &str) -> Result<Self, String> {
         let (_, expression) = split_zone(text)?;
         for (field, bounds) in expression.split_whitespace().rev().zip(FIELDS) {
             field.split(',').try_for_each(|part| check(part, bounds))?;
         }
+        check_days(expression)?;
         Self::parse(text)
     }
 
@@ -123,6 +124,24 @@ fn split_zone(text: &str) -> Result<(TimeZone, &str), String> {
     Ok((zone, expression.trim()))
 }
 
+/// Rejects two day fields, because crontab needs one of them to match, and other schedulers both.
+fn check_days(expression: &str) -> Result<(), String> {
+    let fields = Vec::from_iter(expression.split_whitespace());
+    let [time @ .., day, month, weekday] = fields.as_slice() else {
+        return Ok(());
+    };
+    if time.len() < 2 || day.starts_with(['*', '?']) || weekday.starts_with(['*', '?']) {
+        return Ok(());
+    }
+    let time = time.join(" ");
+    let on_day = format!("{time} {day} {month} *");
+    Err(format!(
+        "it has both a day of the month and a day of the week. To run on either, as in crontab, add two triggers: \
+         {on_day:?} and \"{time} * {month} {weekday}\". To run only when both match, use {on_day:?} and check the weekday \
+         in the function, or write a month's first Monday as MON#1"
+    ))
+}
+
 /// Checks a part of a field, such as `*/5` or `9-17`.
 fn check(part: &str, (field, min, max): (&str, u32, u32)) -> Result<(), String> {
     let (range, step) = part.split_once('/').unwrap_or((part, "1"));
@@ -148,6 +167,29 @@ fn check(part: &str, (field, min, max): (&str, u32, u32)) -> Result<(), String> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_stored_schedule_may_have_both_day_fields() {
+        for both in ["0 9 1 * MON", "0 0 0 13 * 5", "TZ=Asia/Tokyo 0 0 1-7 * MON"] {
+            let error = Schedule::parse_new(both).unwrap_err();
+            assert!(error.contains("add two triggers"), "{error}");
+            assert!(Schedule::parse(both).is_ok());
+        }
+        let error = Schedule::parse_new("0 9 1 * MON").unwrap_err();
+        assert!(
+            error.contains(r#""0 9 1 * *" and "0 9 * * MON""#),
+            "{error}"
+        );
+        for one in [
+            "0 0 13 * *",
+            "0 0 */2 * MON",
+            "0 0 ? * MON",
+            "0 9 * * MON#1",
+            "@daily",
+        ] {
+            assert!(Schedule::parse_new(one).is_ok(), "{one}");
+        }
+    }
 
     fn at(text: &str) -> Timestamp {
         Timestamp::parse(text).unwrap()

@@ -27,9 +27,6 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<()> {
                 }
                 (cron, _) => cron.map(TriggerSource::Schedule),
             };
-            if let Some(note) = schedule.as_ref().and_then(TriggerSource::note) {
-                app.out.warn(note);
-            }
             let schedule = schedule.map(|source| source.as_str().to_owned());
             let body = AddTriggerRequest {
                 topic,

@@ -27,6 +27,7 @@ export default function queues(view) {
       fill(
         incomplete,
         truncated && notice("info", `Only the first ${format.number(queues.length)} queues are listed.`),
+        queues.filter(({ usage = 0 }) => usage >= 0.5).map(fullQueueNotice),
       );
       return queues;
     },
@@ -62,3 +63,12 @@ export default function queues(view) {
   const about = "An event whose last attempt fails is kept as a dead letter until you retry or discard it.";
   return [header("Queues", { about }), incomplete, list, consumers];
 }
+
+/** @param {{ function: string, usage?: number }} queue */
+const fullQueueNotice = ({ function: name, usage = 0 }) =>
+  notice(
+    "warn",
+    `The queue of ${name} is ${Math.min(Math.floor(usage * 100), 100)} % full. At the limit, publishers get 429. `,
+    "Enable or repair the function, or discard its events: ",
+    h("code", `orama function disable ${name} --discard`),
+  );

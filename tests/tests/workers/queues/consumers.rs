@@ -57,11 +57,9 @@ async fn full_queue_rejects_senders_and_keeps_its_messages() {
     shop.post("/v1/functions/a/disable", json!({})).await;
     assert_eq!(shop.fill(&[], "too many events wait for").await, 13);
 
-    // The event of a trigger is still accepted, and is the one that makes room.
     let news = json!({"topic": "news", "data_base64": "e30="});
-    shop.post("/v1/pubsub/publish", news).await;
-    shop.await_dead_letters("a", 1).await;
-    assert_eq!(shop.dead_letters("a").await[0]["topic"], "news");
+    let published = shop.0.json(Method::POST, "/v1/pubsub/publish", &news);
+    published.await.expect(429);
     shop.post("/v1/functions/a/enable", json!({})).await;
     assert_eq!(shop.deliveries().await, first_attempts("a", 13));
 
@@ -72,7 +70,7 @@ async fn full_queue_rejects_senders_and_keeps_its_messages() {
     shop.await_query("SELECT count(*) FROM seen", 5).await;
     assert_eq!(shop.fill(&["throw"], "too many events wait for").await, 13);
     shop.await_query("SELECT count(*) > 5 FROM seen", 1).await;
-    shop.await_dead_letters("a", 1).await;
+    assert_eq!(shop.dead_letters("a").await, json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
