@@ -55,8 +55,9 @@ const USER_DEVICES: &str = "SELECT id, device, provider, token, platform, app_ve
     (SELECT 1 FROM _orama_devices AS later WHERE later.token = own.token AND later.provider = own.provider \
     AND (later.updated_at, later.id) > (own.updated_at, own.id)) ORDER BY created_at, id";
 const DELETE: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND user = ?2";
-/// Compares the token too, because the app may have registered the device again meanwhile.
-const DELETE_UNREGISTERED: &str = "DELETE FROM _orama_devices WHERE id = ?1 AND token = ?2";
+/// The app may have registered the device again meanwhile. After a reinstallation on iOS, it has the same token.
+const DELETE_UNREGISTERED: &str =
+    "DELETE FROM _orama_devices WHERE id = ?1 AND token = ?2 AND updated_at = ?3";
 
 /// A row of `_orama_devices`.
 #[derive(Deserialize)]
@@ -171,7 +172,12 @@ impl Push {
     async fn forget(&self, caller: SqlCaller<'_>, devices: impl Iterator<Item = Device>) {
         let ops: Vec<_> = devices
             .filter(|device| !device.id.is_empty())
-            .map(|device| platform_op(DELETE_UNREGISTERED, params![device.id, device.token]))
+            .map(|device| {
+                platform_op(
+                    DELETE_UNREGISTERED,
+                    params![device.id, device.token, device.updated_at],
+                )
+            })
             .collect();
         if ops.is_empty() {
             return;
@@ -337,6 +343,10 @@ impl From<Row> for Device {
             device_id: row.device,
             provider: row.provider,
             token: row.token,
+            updated_at: row.updated_at,
+            is_android: row
+                .platform
+                .is_some_and(|it| it.eq_ignore_ascii_case("android")),
         }
     }
 }
@@ -369,6 +379,8 @@ fn unregistered(token: &str, provider: Option<Provider>) -> Result<Device, ApiEr
         device_id: String::new(),
         provider,
         token: token.to_owned(),
+        updated_at: 0,
+        is_android: false,
     })
 }
 

@@ -135,8 +135,8 @@ impl Sender {
             message,
         };
         let request = match (device.provider, &services.ntfy) {
-            (Provider::Expo, _) => Ok(expo::request(&services.expo, &device.token, notification)),
-            (Provider::Ntfy, Some(ntfy)) => ntfy::request(ntfy, &device.token, notification),
+            (Provider::Expo, _) => expo::request(&services.expo, &device.token, notification),
+            (Provider::Ntfy, Some(ntfy)) => ntfy::request(ntfy, device, notification),
             (Provider::Ntfy, None) => {
                 let text = "ntfy_base_url is not set; PUT /v1/push/config sets it";
                 Err(error(0, "not_configured", text.into()))

@@ -10,6 +10,9 @@ use super::services::Service;
 use super::{Attempt, DeliveryError};
 use crate::outbound::{Request, Response};
 
+/// The limit of Apple and Google. Expo accepts a larger message, and reports its loss only in the receipt.
+const MESSAGE_MAX_BYTES: usize = 4_096;
+
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Message<'a> {
@@ -69,7 +72,11 @@ struct Details {
     error: String,
 }
 
-pub(super) fn request(service: &Service, token: &str, notification: &Notification) -> Request {
+pub(super) fn request(
+    service: &Service,
+    token: &str,
+    notification: &Notification,
+) -> Result<Request, DeliveryError> {
     let is_data_only = notification.title.is_empty()
         && notification.body.is_empty()
         && notification.data.is_some();
@@ -83,14 +90,26 @@ pub(super) fn request(service: &Service, token: &str, notification: &Notificatio
         sound: notification.sound.as_deref(),
         badge: notification.badge,
         priority: match notification.priority.as_deref() {
-            Some("high") => "high",
+            Some(priority @ ("high" | "normal")) => priority,
+            // High on iOS, and normal on Android.
             _ => "default",
         },
         // With a channel, Android would show an empty notification.
         channel_id: notification.channel.as_deref().filter(|_| !is_data_only),
         collapse_id: &notification.message_id,
     };
-    post(service, service.url.clone(), &message)
+    let request = post(service, service.url.clone(), &message);
+    let bytes = request.body.len();
+    if bytes > MESSAGE_MAX_BYTES {
+        return Err(DeliveryError {
+            status: 0,
+            reason: "MessageTooBig".into(),
+            message: format!(
+                "Expo delivers messages of up to {MESSAGE_MAX_BYTES} bytes, and this one has {bytes}"
+            ),
+        });
+    }
+    Ok(request)
 }
 
 /// Builds a request for receipts. Their endpoint is a sibling of the endpoint for notifications.

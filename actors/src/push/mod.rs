@@ -32,6 +32,10 @@ pub(crate) struct Device {
     pub(crate) device_id: String,
     pub(crate) provider: Provider,
     pub(crate) token: String,
+    /// When the app last registered it, in microseconds.
+    pub(crate) updated_at: u64,
+    /// Whether the app has said so. Any other device may be an iPhone.
+    pub(crate) is_android: bool,
 }
 
 /// Checks that a token is valid for a service.

@@ -6,16 +6,17 @@ use orama_proto::api::push::Notification;
 use reqwest::header::CONTENT_TYPE;
 
 use super::services::Service;
-use super::{Attempt, DeliveryError};
+use super::{Attempt, DeliveryError, Device};
 use crate::outbound::{Request, Response};
 
 /// Characters of a title in one encoded word, whose length is limited to 75.
 const WORD_CHARS: usize = 11;
 
 /// The longest text that ntfy shows. It turns a longer one into a file.
-const TEXT_MAX_BYTES: usize = 4_096;
+const TEXT_MAX_BYTES: usize = 4_095;
 
-/// ntfy keeps a message for hours or not at all. A call must rather be missed than ring hours late.
+/// ntfy keeps a message for hours or not at all. A call must rather be missed than ring hours late. But an
+/// iPhone fetches the text from that cache, and otherwise shows "New message".
 const UNCACHED_TTL_MAX_SECS: u32 = 300;
 
 /// The warning for a notification whose `data` was omitted.
@@ -24,7 +25,7 @@ pub(super) const WITHOUT_DATA: &str =
 
 pub(super) fn request(
     service: &Service,
-    topic: &str,
+    device: &Device,
     notification: &Notification,
 ) -> Result<Request, DeliveryError> {
     // Fall back to the data or the title, because ntfy shows an empty body as "triggered".
@@ -52,9 +53,10 @@ pub(super) fn request(
     header("Title", title);
     header("Tags", notification.channel.as_deref().unwrap_or_default());
     header("Click", notification.click.as_deref().unwrap_or_default());
-    if notification
-        .ttl
-        .is_some_and(|ttl| ttl <= UNCACHED_TTL_MAX_SECS)
+    if device.is_android
+        && notification
+            .ttl
+            .is_some_and(|ttl| ttl <= UNCACHED_TTL_MAX_SECS)
     {
         header("Cache", "no");
     }
@@ -62,7 +64,7 @@ pub(super) fn request(
     header("Priority", if is_urgent { "high" } else { "default" });
     Ok(Request {
         method: "POST".into(),
-        url: format!("{}/{topic}", service.url.trim_end_matches('/')),
+        url: format!("{}/{}", service.url.trim_end_matches('/'), device.token),
         headers,
         body: body.into(),
     })

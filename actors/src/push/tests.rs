@@ -30,6 +30,8 @@ fn device(provider: Provider, token: &str) -> Device {
         device_id: format!("phone-{token}"),
         provider,
         token: token.into(),
+        updated_at: 0,
+        is_android: false,
     }
 }
 
@@ -115,6 +117,13 @@ async fn data_alone_is_a_background_notification_with_a_ttl() {
         };
         let ntfy = sent(Provider::Ntfy).await;
         assert!(ntfy.contains("click: app://call/7\r\n"), "{ntfy}");
+        assert!(!ntfy.contains("cache: no"), "an iPhone reads the cache");
+        let android = Device {
+            is_android: true,
+            ..device(Provider::Ntfy, "x")
+        };
+        push(&upstream, vec![android], json!({"body": "b", "ttl": ttl})).await;
+        let ntfy = upstream.requests().pop().unwrap();
         assert_eq!(ntfy.contains("cache: no\r\n"), ttl == 30);
         let expo = sent(Provider::Expo).await;
         let body: serde_json::Value = expo.split_once("\r\n\r\n").unwrap().1.parse().unwrap();
@@ -123,6 +132,19 @@ async fn data_alone_is_a_background_notification_with_a_ttl() {
             json!({"to": "x", "data": {"a": 1}, "_contentAvailable": true, "ttl": ttl, "priority": "default"})
         );
     }
+}
+
+#[tokio::test]
+async fn expo_gets_the_normal_priority_and_no_message_that_it_would_lose() {
+    let upstream = Upstream::start(|_| respond(200, "", br#"{"data":{"status":"ok"}}"#)).await;
+    for body in ["short".to_owned(), "x".repeat(4_096)] {
+        let notification = json!({"body": body, "priority": "normal"});
+        push(&upstream, vec![device(Provider::Expo, "x")], notification).await;
+    }
+    let [request] = &upstream.requests()[..] else {
+        panic!("only the short message is sent");
+    };
+    assert!(request.contains(r#""priority":"normal""#), "{request}");
 }
 
 #[tokio::test]
@@ -222,12 +244,12 @@ async fn ntfy_limits_are_reported_to_the_sender() {
         is_delivered && message.contains("cannot send data"),
         "{message}"
     );
-    let longest = "x".repeat(4_096);
-    let too_long = "x".repeat(4_097);
+    let longest = "x".repeat(4_095);
+    let too_long = "x".repeat(4_096);
     assert!(send(json!({"body": longest})).await.0);
     let (success, message) = send(json!({"body": too_long})).await;
     assert!(
-        !success && message.contains("this one has 4097"),
+        !success && message.contains("this one has 4096"),
         "{message}"
     );
     let requests = upstream.requests();

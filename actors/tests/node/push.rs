@@ -11,21 +11,27 @@ use crate::support::*;
 use crate::upstream::Upstream;
 
 #[test]
-fn device_is_removed_when_a_receipt_reports_it_unregistered() {
+fn a_receipt_removes_an_unregistered_device_unless_it_has_registered_again() {
     run_in_actix_system(async {
         let expo = Upstream::start(|request| match &*request.line {
+            "POST /send" if request.body.contains("[reinstalled]") => {
+                (200, r#"{"data":{"status":"ok","id":"t-2"}}"#.into())
+            }
             "POST /send" => (200, r#"{"data":{"status":"ok","id":"t-1"}}"#.into()),
             _ => {
                 let unregistered =
                     r#"{"status":"error","details":{"error":"DeviceNotRegistered"}}"#;
-                (200, format!(r#"{{"data":{{"t-1":{unregistered}}}}}"#))
+                (
+                    200,
+                    format!(r#"{{"data":{{"t-1":{unregistered},"t-2":{unregistered}}}}}"#),
+                )
             }
         })
         .await;
         let settings = Settings {
             push: PushDefaults {
                 expo_url: Some(format!("{}/send", expo.url)),
-                receipt_delay: Some(Duration::from_millis(100)),
+                receipt_delay: Some(Duration::from_millis(500)),
                 ..PushDefaults::default()
             },
             ..Settings::default()
@@ -37,36 +43,32 @@ fn device_is_removed_when_a_receipt_reports_it_unregistered() {
         let id = RequestId::random();
         platform.admin().create_namespace(&id, &shop).await.unwrap();
         let caller = SqlCaller::new(&shop, &id);
-        let phone = RegisterDeviceRequest {
-            device_id: "phone".into(),
-            provider: Provider::Expo,
-            token: "ExponentPushToken[x]".into(),
-            platform: None,
-            app_version: None,
+        let register = async |name: &str| {
+            let device = RegisterDeviceRequest {
+                device_id: name.into(),
+                provider: Provider::Expo,
+                token: format!("ExponentPushToken[{name}]"),
+                platform: None,
+                app_version: None,
+            };
+            let registered = platform.push().register_device(caller, "ada", device);
+            registered.await.unwrap();
         };
-        platform
-            .push()
-            .register_device(caller, "ada", phone)
-            .await
-            .unwrap();
+        register("reinstalled").await;
+        register("removed").await;
         let call = Notification {
             title: "Bob calls".into(),
             ..Notification::default()
         };
         let report = platform.push().send(caller, "ada", &call).await.unwrap();
-        assert!(report.ok && report.devices_succeeded == 1, "{report:?}");
-        while !platform
-            .push()
-            .devices(caller, "ada")
-            .await
-            .unwrap()
-            .is_empty()
-        {
+        assert!(report.ok && report.devices_succeeded == 2, "{report:?}");
+        register("reinstalled").await;
+        let devices = async || platform.push().devices(caller, "ada").await.unwrap();
+        while devices().await.iter().any(|it| it.device_id == "removed") {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        let requests = expo.take();
-        assert_eq!(requests.last().unwrap().line, "POST /getReceipts");
-        assert_eq!(requests.last().unwrap().body, r#"{"ids":["t-1"]}"#);
+        assert_eq!(devices().await.len(), 1);
+        assert_eq!(expo.take().last().unwrap().line, "POST /getReceipts");
         node.stop().await;
     });
 }

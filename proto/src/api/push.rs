@@ -142,7 +142,8 @@ pub struct Notification {
     /// Expo: the Android channel. ntfy: a tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
-    /// `high` or `normal` (the default).
+    /// `high`, or `normal`, which may be delayed to save battery. By default, Expo sends `high` to iOS and `normal` to
+    /// Android.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<String>,
     /// The badge count on the app's icon.
