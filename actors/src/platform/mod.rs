@@ -20,6 +20,7 @@ use tokio::task::AbortHandle;
 
 pub use host::{HostServices, host_functions};
 pub use options::{PlatformOptions, StartError};
+pub use pool_size::addressable_slots;
 pub use test_host::HostForTests;
 
 use crate::admin::Admin;

@@ -80,7 +80,7 @@ pub(super) fn platform_options(
         share_compiled_code: config.settings.share_compiled_code,
         master_keys,
         admin_token,
-        max_running: config.settings.max_running,
+        max_running: orama_actors::platform::addressable_slots(config.settings.max_running),
         max_running_per_namespace: config.settings.max_running_per_namespace,
         max_queued_per_namespace: config.settings.max_queued_per_namespace,
         max_queue_wait: config.settings.max_queue_wait,

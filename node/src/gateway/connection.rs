@@ -1,6 +1,6 @@
 //! Wraps a client's connection to add what actix-http lacks: a write timeout, a longer lingering close after an
-//! unfinished upload, and closing the TCP connection after a WebSocket's close handshake. Without the latter, each side
-//! would wait for the other (RFC 6455, section 7.1.1).
+//! unfinished upload, the reason for rejecting an unreadable request, and closing the TCP connection after a WebSocket's
+//! close handshake. Without the latter, each side would wait for the other (RFC 6455, section 7.1.1).
 
 use std::cell::{Cell, OnceCell};
 use std::io;
@@ -17,6 +17,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::body::{DRAIN_IDLE_TIMEOUT, DRAIN_MAX_BYTES, DRAIN_TIMEOUT};
 use super::sockets::Backlog;
 use super::traffic::Traffic;
+use super::unreadable_request;
 
 /// A client that stops reading its response is disconnected after one to two times this duration.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,6 +37,8 @@ pub(super) struct Connection<S = Box<dyn Socket>> {
     bytes_written: u64,
     write_stall: StallTimer,
     linger: Option<Box<Linger>>,
+    /// How much of the response to an unreadable request has been written.
+    explained: usize,
 }
 
 /// Counts the requests of a connection whose heads have been parsed.
@@ -152,6 +155,7 @@ impl<S> Connection<S> {
             bytes_written: 0,
             write_stall: StallTimer::new(write_timeout),
             linger: None,
+            explained: 0,
         }
     }
 
@@ -262,6 +266,21 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
     }
 }
 
+impl<S: Socket> Connection<S> {
+    #[cold]
+    fn explain_rejection(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let response = unreadable_request::response();
+        while let Some(rest @ [_, ..]) = response.as_bytes().get(self.explained..) {
+            match Pin::new(&mut self.socket).poll_write(cx, rest)? {
+                Poll::Ready(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                Poll::Ready(written) => self.explained += written,
+                Poll::Pending => return self.blocked(cx),
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
 impl<S: Socket> AsyncWrite for Connection<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
@@ -269,6 +288,9 @@ impl<S: Socket> AsyncWrite for Connection<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
+        if this.requests.in_flight.get() == 0 && unreadable_request::is_bare_rejection(bytes) {
+            return this.explain_rejection(cx).map_ok(|()| bytes.len());
+        }
         match Pin::new(&mut this.socket).poll_write(cx, bytes) {
             Poll::Pending => this.blocked(cx),
             Poll::Ready(Err(_)) if this.ignores_write_error(cx) => Poll::Ready(Ok(bytes.len())),

@@ -35,6 +35,7 @@ mod sockets;
 mod tests;
 mod tls;
 mod traffic;
+mod unreadable_request;
 mod upload;
 
 use std::net::SocketAddr;

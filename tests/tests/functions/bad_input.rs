@@ -421,3 +421,12 @@ async fn key_cannot_access_functions_of_another_namespace() {
         .expect_error(ErrorCode::Unauthorized, &[]);
     assert_unchanged(&owner).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_url_that_is_not_percent_encoded_gets_an_explanation() {
+    let node = Node::start().await;
+    let request = "GET /v1/version?city=München HTTP/1.1\r\nHost: x\r\n\r\n";
+    let reply = raw::exchange(node.addr(), request.as_bytes()).await;
+    let reply = reply.expect("a response").expect(400);
+    assert!(reply.text().contains("Percent-encode"), "{reply:?}");
+}

@@ -304,3 +304,13 @@ async fn a_module_is_compiled_once_there_is_memory_for_it() {
     tenant.invoke("go", "{}").await.output();
     limited.check();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_with_the_address_space_of_39_bits() {
+    let limit = format!("--as={}", 512_u64 << 30);
+    let node = Node::builder().wrapper(vec!["prlimit".into(), limit]);
+    let node = node.start().await;
+    let tenant = node.tenant("shop").await;
+    tenant.deploy(Deploy::new("echo", &guests::echo())).await;
+    assert_eq!(tenant.invoke("echo", "7").await.output(), b"7");
+}
