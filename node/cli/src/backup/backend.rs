@@ -4,8 +4,8 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::KEY_CHECK_FILE;
 use super::bucket::Bucket;
+use super::{KEY_CHECK_FILE, LOCK_FILE};
 use crate::error::{CliError, Result};
 
 /// The prefix of a bucket URL.
@@ -27,15 +27,25 @@ pub enum Backend {
     /// A directory. One command at a time writes to it, and holds the file `lock`. Readers share a lock on the key
     /// check file, which needs no write access, and a command that deletes holds that one alone.
     Directory { dir: PathBuf, _locks: Vec<File> },
-    /// A bucket. It cannot be locked, so the user must not run commands concurrently.
+    /// A bucket. One command at a time writes to it. Readers take no lock.
     Bucket(Box<Bucket>),
 }
 
 impl Backend {
     /// Opens a directory or bucket.
     pub fn open(location: &Path, access: Access) -> Result<Self> {
+        let in_use = || {
+            CliError::Failed(format!(
+                "another command is using {}: wait for it to finish",
+                location.display()
+            ))
+        };
         if let Some(bucket) = location.to_str().and_then(|text| text.strip_prefix(S3)) {
-            return Bucket::open(bucket).map(|bucket| Self::Bucket(Box::new(bucket)));
+            let mut bucket = Bucket::open(bucket)?;
+            if access != Access::Read && !bucket.lock()? {
+                return Err(in_use());
+            }
+            return Ok(Self::Bucket(Box::new(bucket)));
         }
         if access == Access::Add {
             fs::create_dir_all(location).map_err(CliError::file("cannot create", location))?;
@@ -43,16 +53,10 @@ impl Backend {
             let text = format!("there is no directory {}", location.display());
             return Err(CliError::NotFound(text));
         }
-        let in_use = || {
-            CliError::Failed(format!(
-                "another command is using {}: wait for it to finish",
-                location.display()
-            ))
-        };
         let key_check = location.join(KEY_CHECK_FILE);
         let mut locks = Vec::new();
         if access != Access::Read {
-            locks.push(lock(&location.join("lock"))?.ok_or_else(in_use)?);
+            locks.push(lock(&location.join(LOCK_FILE))?.ok_or_else(in_use)?);
         }
         if access == Access::Delete && key_check.exists() {
             locks.push(lock(&key_check)?.ok_or_else(in_use)?);

@@ -2,21 +2,22 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use object_store::aws::Checksum;
 use object_store::client::{HttpError, HttpErrorKind};
 use object_store::path::Path;
-use object_store::{BackoffConfig, Error, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{BackoffConfig, Error, ObjectStore, ObjectStoreExt, PutMode, RetryConfig};
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use super::aws_settings::AwsSettings;
+use super::bucket_lock::BucketLock;
+use super::uploads::Uploads;
 use super::window::Window;
-use super::{BACKUPS_DIR, KEY_CHECK_FILE};
+use super::{BACKUPS_DIR, KEY_CHECK_FILE, LOCK_FILE};
 use crate::error::{CliError, Result};
 
 /// Retries connection errors, 429 and 5xx for 30 s. `max_retries` is set so high that only the timeout applies.
@@ -34,17 +35,13 @@ const RETRY: RetryConfig = RetryConfig {
 const STALL_ATTEMPTS: u32 = 3;
 /// S3 reports a stalled upload as a 400 with this code. The S3 client exposes the response only as text.
 const REQUEST_TIMEOUT: &str = "<Code>RequestTimeout</Code>";
-/// The end of the message with which a bucket with a default retention period rejects an upload without a checksum.
-const CHECKSUM_REQUIRED: &str = "is required for Put Object requests with Object Lock parameters";
 
 /// A key prefix within a bucket.
 ///
 /// Uploads and deletions can be queued. Every other request waits for them first, and fails if one of them has failed.
 pub struct Bucket {
-    store: Arc<dyn ObjectStore>,
-    /// Only for buckets that demand it, because not every service accepts the header.
-    with_checksums: Arc<dyn ObjectStore>,
-    needs_checksums: Arc<AtomicBool>,
+    uploads: Uploads,
+    lock: Option<BucketLock>,
     queued: Mutex<Result<Window<Request<()>>, Failure>>,
     name: String,
     prefix: Path,
@@ -94,6 +91,11 @@ impl Drop for Bucket {
     fn drop(&mut self) {
         // Only a command that has failed leaves requests queued. The next run reuses what they write.
         let _ = self.flush();
+        if let Some(lock) = self.lock.take() {
+            let _ = self
+                .spawn("cannot release", LOCK_FILE, lock.release().map(Ok))
+                .wait();
+        }
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -178,9 +180,8 @@ impl Bucket {
             .build()
             .map_err(|error| failed(&error))?;
         let mut opened = Self {
-            store: Arc::new(store),
-            with_checksums: Arc::new(with_checksums),
-            needs_checksums: Arc::default(),
+            uploads: Uploads::new(Arc::new(store), Arc::new(with_checksums)),
+            lock: None,
             queued: Mutex::new(Ok(Window::default())),
             name: bucket.to_owned(),
             prefix: Path::from(prefix),
@@ -197,6 +198,14 @@ impl Bucket {
             }
         }
         Ok(opened)
+    }
+
+    /// Keeps other commands from writing until the bucket is dropped. Returns false if one of them is running.
+    pub fn lock(&mut self) -> Result<bool> {
+        let uploads = self.uploads.clone();
+        let acquire = move |_, path| BucketLock::acquire(uploads.clone(), path);
+        self.lock = self.begin("cannot write", LOCK_FILE, acquire).wait()?;
+        Ok(self.lock.is_some())
     }
 
     /// Whether a prefix has the key check file or a manifest. A policy may allow only one of the two forms of a prefix.
@@ -241,8 +250,7 @@ impl Bucket {
         T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
     {
-        let (sender, response) = mpsc::sync_channel(1);
-        let store = Arc::clone(&self.store);
+        let store = Arc::clone(self.uploads.store());
         let path = self.path(name);
         let attempts = async move {
             let mut attempt = 1;
@@ -250,12 +258,22 @@ impl Bucket {
                 let response = request(Arc::clone(&store), path.clone());
                 match response.await {
                     Err(error) if attempt < STALL_ATTEMPTS && is_stall(&error) => attempt += 1,
-                    result => return sender.send(result).is_ok(),
+                    result => return result,
                 }
             }
         };
+        self.spawn(action, name, attempts)
+    }
+
+    fn spawn<T: Send + 'static>(
+        &self,
+        action: &'static str,
+        name: &str,
+        request: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Request<T> {
+        let (sender, response) = mpsc::sync_channel(1);
         if let Some(runtime) = &self.runtime {
-            runtime.spawn(attempts);
+            runtime.spawn(request.map(move |result| sender.send(result).is_ok()));
         }
         Request {
             action,
@@ -275,6 +293,12 @@ impl Bucket {
     }
 
     fn queue(&self, bytes: u64, begin: impl FnOnce() -> Request<()>) -> Result<()> {
+        if self.lock.as_ref().is_some_and(BucketLock::is_lost) {
+            let lock = self.show(LOCK_FILE);
+            return Err(CliError::Failed(format!(
+                "another command has taken over {lock}, because this one was paused or cut off"
+            )));
+        }
         self.with_queued(|window| {
             while !window.has_room(bytes) {
                 window.pop().map_or(Ok(()), Request::wait)?;
@@ -324,23 +348,11 @@ impl Bucket {
     pub fn queue_write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         let size = bytes.len() as u64;
         let payload = object_store::PutPayload::from(bytes);
-        let with_checksums = Arc::clone(&self.with_checksums);
-        let needs_checksums = Arc::clone(&self.needs_checksums);
-        let put = move |store: Arc<dyn ObjectStore>, path: Path| {
+        let uploads = self.uploads.clone();
+        let put = move |_, path: Path| {
             let payload = payload.clone();
-            let with_checksums = Arc::clone(&with_checksums);
-            let needs_checksums = Arc::clone(&needs_checksums);
-            async move {
-                if !needs_checksums.load(Ordering::Relaxed) {
-                    match store.put(&path, payload.clone()).await {
-                        Err(error) if error.to_string().contains(CHECKSUM_REQUIRED) => {
-                            needs_checksums.store(true, Ordering::Relaxed);
-                        }
-                        result => return result.map(drop),
-                    }
-                }
-                with_checksums.put(&path, payload).await.map(drop)
-            }
+            let uploads = uploads.clone();
+            async move { uploads.put(&path, payload, PutMode::Overwrite).await }
         };
         self.queue(size, || self.begin("cannot write", name, put))?;
         if let Some(listing) = &mut *self.listing.lock() {

@@ -13,7 +13,7 @@ use crate::error::{CliError, Result};
 
 const KEY_CHECK_TEXT: &[u8] = b"a backup of Orama";
 /// Files that may be in a directory before its first backup.
-const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
+const OTHER_FILES: [&str; 2] = [super::LOCK_FILE, "orama-backup.part"];
 /// How many files are tried without the key check file, since some may be damaged.
 const TRIED_MAX: usize = 8;
 

@@ -4,6 +4,7 @@ mod archives;
 mod aws_settings;
 mod backend;
 mod bucket;
+mod bucket_lock;
 mod catalog;
 mod choice;
 mod chunks;
@@ -22,6 +23,7 @@ mod retention;
 mod retry;
 mod store;
 mod take;
+mod uploads;
 mod verify;
 mod window;
 
@@ -51,6 +53,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5 * 3600);
 
 /// The file that marks a directory or prefix with backups, and the directory of their manifests.
 const KEY_CHECK_FILE: &str = "orama-backup";
+/// The command that writes holds this file.
+const LOCK_FILE: &str = "lock";
 const BACKUPS_DIR: &str = "backups";
 
 /// Names the platform's database in messages.

@@ -73,6 +73,12 @@ pub async fn run(
     if !list.diverged.is_empty() && retention.take().is_some() {
         app.out.warn("no backup was pruned, because earlier ones may have the changes that the cluster has lost");
     }
+    if !list.unreachable.is_empty() && retention.take().is_some() {
+        app.out.warn(format_args!(
+            "no backup was pruned, because {} cannot be reached, and may have changes that only earlier backups have too",
+            list.unreachable.join(", ")
+        ));
+    }
     if gaps.is_empty()
         && backup.is_full()
         && let Err(error) = record_in_cluster(&client, copier.begun_at).await

@@ -190,7 +190,14 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> io::Result<()> {
         let mut body = vec![0; length];
         stream.read_exact(&mut body)?;
         let line = head.split(" HTTP/").next().unwrap();
-        let fault = state.lock().faults.as_mut().and_then(|faults| faults(line));
+        // Tests count and disturb the requests for the backups themselves.
+        let is_lock = line.ends_with("/lock");
+        let fault = state
+            .lock()
+            .faults
+            .as_mut()
+            .filter(|_| !is_lock)
+            .and_then(|faults| faults(line));
         wait_for_latency(state);
         let (status, body) = match fault {
             Some(Fault::Stall) => return io::copy(&mut stream, &mut io::sink()).map(drop),
@@ -200,18 +207,22 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> io::Result<()> {
             }
             None => {
                 let mut state = state.lock();
-                if let Some(change) = state.on_next_upload.take_if(|_| line.starts_with("PUT ")) {
+                if let Some(change) = state
+                    .on_next_upload
+                    .take_if(|_| line.starts_with("PUT ") && !is_lock)
+                {
                     change(&mut state.objects);
                 }
                 match check_upload(&mut state, &head, &body) {
                     Err(error) => (400, error.into()),
-                    Ok(()) => respond(&mut state.objects, line, body),
+                    Ok(()) => respond(&mut state.objects, &head, line, body),
                 }
             }
         };
         state.lock().last_head = head;
         let head = format!(
-            "HTTP/1.1 {status} X\r\netag: \"1\"\r\ncontent-length: {}\r\n\r\n",
+            "HTTP/1.1 {status} X\r\netag: {}\r\ncontent-length: {}\r\n\r\n",
+            etag(&body),
             body.len()
         );
         stream
@@ -257,7 +268,17 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     Some(text.split_once(start)?.1.split_once(end)?.0)
 }
 
-fn respond(objects: &mut BTreeMap<String, Vec<u8>>, line: &str, body: Vec<u8>) -> (u16, Vec<u8>) {
+fn etag(content: &[u8]) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, content);
+    format!("\"{}\"", STANDARD.encode(digest))
+}
+
+fn respond(
+    objects: &mut BTreeMap<String, Vec<u8>>,
+    head: &str,
+    line: &str,
+    body: Vec<u8>,
+) -> (u16, Vec<u8>) {
     let (method, target) = line.split_once(' ').unwrap();
     let url = Url::parse(&format!("http://mock{target}")).unwrap();
     let query: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
@@ -266,6 +287,13 @@ fn respond(objects: &mut BTreeMap<String, Vec<u8>>, line: &str, body: Vec<u8>) -
     let key: &str = &decoder.query_pairs().next().unwrap().1;
     let xml = match method {
         "PUT" => {
+            let current = objects.get(key).map(|content| etag(content));
+            let expected = between(head, "if-match: ", "\r");
+            if expected.is_some_and(|expected| current.as_deref() != Some(expected))
+                || head.contains("if-none-match: *") && current.is_some()
+            {
+                return (412, Vec::new());
+            }
             objects.insert(key.to_owned(), body);
             String::new()
         }

@@ -148,3 +148,33 @@ async fn a_directory_without_the_key_check_file_is_read_but_not_pruned() {
     orama.ok(&["backup", location]).await;
     orama.ok(&prune).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_command_at_a_time_writes_to_a_bucket() {
+    const LOCK: &str = "orama/lock";
+    let s3 = MockS3::start();
+    let node = Node::start().await;
+    node.tenant("shop").await;
+    let orama = cli(&s3, &node);
+    orama.ok(&BACKUP).await;
+    assert_eq!(s3.with_objects(|objects| objects[LOCK].len()), 0);
+
+    let mut renewals = 0_u64;
+    let mut renew = || {
+        renewals += 1;
+        s3.with_objects(|objects| objects.insert(LOCK.into(), renewals.to_le_bytes().into()));
+    };
+    renew();
+    let other_command = async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            renew();
+        }
+    };
+    let rejected = tokio::select! {
+        output = orama.run(&BACKUP) => output.expect_code(1),
+        () = other_command => unreachable!(),
+    };
+    assert!(rejected.stderr.contains("another command"), "{rejected:?}");
+    assert_eq!(orama.json(&VERIFY).await["backups"], 1);
+}

@@ -1,6 +1,8 @@
 //! Which backup a restore chooses, and which backups pruning deletes.
 
-use orama_tests::{Node, Orama};
+use orama_tests::cluster::{Cluster, Convergence, Options, Outage};
+use orama_tests::{Node, Orama, eventually};
+use reqwest::Method;
 use serde_json::json;
 
 use super::{PARTIAL, operator};
@@ -99,4 +101,38 @@ async fn pruning_on_a_new_cluster_keeps_the_lost_clusters_backup() {
         output.stderr.contains("shop is an older copy"),
         "{output:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_pruned_while_a_member_is_unreachable() {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    let all = Convergence {
+        members: 3,
+        voters: 3,
+    };
+    cluster.converged(all).await;
+    cluster.node(0).tenant("shop").await;
+    let orama = operator(cluster.node(0));
+    let keep_one = ["backup", "backups", "--keep", "1"];
+    orama.ok(&keep_one).await;
+    orama.ok(&keep_one).await;
+    let first = orama.json(&["backup", "list", "backups"]).await["backups"].take();
+    assert_eq!(first.as_array().unwrap().len(), 1);
+
+    // Its link stays up for a while.
+    cluster.begin_outage(2, Outage::Pause);
+    eventually(async || {
+        let list = cluster
+            .node(0)
+            .admin(Method::GET, "/v1/namespaces?diverged=1", None)
+            .await;
+        let is_known = list.status == 200 && list.json()["unreachable"][0] == "n3";
+        is_known.then_some(()).ok_or(list.text().to_owned())
+    })
+    .await;
+    let output = orama.run(&keep_one).await.expect_code(0);
+    assert!(output.stderr.contains("n3 cannot be reached"), "{output:?}");
+    let listed = orama.json(&["backup", "list", "backups"]).await;
+    assert_eq!(listed["backups"][0], first[0]);
+    cluster.end_outage(2, Outage::Pause).await;
 }
