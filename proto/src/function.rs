@@ -149,6 +149,7 @@ impl FunctionOptions {
     pub fn with_assets(&self, pages: AssetArchive) -> Self {
         let mut known = KnownOptions::clone(&self.known);
         known.pages = Some(pages);
+        known.asset_rules = known.asset_routing.is_none();
         known.into()
     }
     /// The text that is stored. It is empty when all options have their defaults.

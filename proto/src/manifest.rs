@@ -182,6 +182,11 @@ impl Manifest {
                 deploy their code under another name";
             return Err(invalid("private_versions", problem.into()));
         }
+        if present(map, "asset_rules").is_some_and(|value| value.text() == Some("false")) {
+            let problem = "cannot be false: `_headers` and `_redirects` always apply. To omit them, list them in \
+                public/.assetsignore";
+            return Err(invalid("asset_rules", problem.into()));
+        }
         let keys = map
             .keys()
             .filter(|key| NOT_OFFERED.iter().all(|(other, _)| other != key));

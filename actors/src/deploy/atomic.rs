@@ -104,7 +104,7 @@ impl Deployer {
             if let Some(assets) = assets {
                 self.check_ownership(namespace, &assets)?;
                 let archive = self.read_blob(assets.cid).await?;
-                let has_rules = function.spec.options.asset_rules;
+                let has_rules = function.spec.options.asset_routing.is_none();
                 let assets = self.store_assets(archive, has_rules).await?;
                 function.spec.options = function.spec.options.with_assets(assets);
             }

@@ -74,7 +74,7 @@ impl Deployer {
         // while that is still unreferenced.
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         if let Some(assets) = assets {
-            let has_rules = function.spec.options.asset_rules;
+            let has_rules = function.spec.options.asset_routing.is_none();
             let assets = self.whole_archive(&namespace, assets).await?;
             let assets = self.store_assets(assets, has_rules).await?;
             function.spec.options = function.spec.options.with_assets(assets);

@@ -10,8 +10,8 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 pub use self::db::{
-    ColumnType, CopyArgs, DbCommand, DbRestoreArgs, EncodingArgs, ImportArgs, MigrateArgs,
-    ReadArgs, StatementArgs,
+    ColumnType, CopyArgs, DateOrder, DbCommand, DbRestoreArgs, DecimalMark, EncodingArgs,
+    ImportArgs, MigrateArgs, ReadArgs, StatementArgs, Times,
 };
 pub use self::function::{
     DeadLetterFilterArgs, DeadLettersCommand, DeployAllArgs, DeployArgs, FunctionCommand,

@@ -2,9 +2,15 @@
 
 use std::borrow::Cow;
 
-/// Whether a spreadsheet would evaluate the text.
+/// Whether a spreadsheet would evaluate the text. A formula after apostrophes counts too, so that [`unescaped`] is exact.
 pub(crate) fn is_formula(text: &str) -> bool {
+    let text = text.trim_start_matches('\'');
     text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@'])
+}
+
+/// The formula, if the text is one with the `'` of [`csv_cell`].
+pub(crate) fn unescaped(text: &str) -> Option<&str> {
+    text.strip_prefix('\'').filter(|rest| is_formula(rest))
 }
 
 /// Quotes the text as RFC 4180 requires. A formula gets a leading `'`.

@@ -1,6 +1,7 @@
 //! `orama function secrets …`. Values are read, sent and zeroized, and never printed.
 
 pub mod dev_vars;
+mod dotenv;
 pub mod import;
 
 use std::path::PathBuf;
@@ -43,8 +44,18 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<()> {
         SecretsCommand::Import {
             file,
             overwrite,
+            skip_existing,
             encoding,
-        } => import::run(app, file, overwrite, encoding.get()).await,
+        } => {
+            let on_existing = if overwrite {
+                import::Existing::Overwrite
+            } else if skip_existing {
+                import::Existing::Skip
+            } else {
+                import::Existing::Fail
+            };
+            import::run(app, file, on_existing, encoding.get()).await
+        }
         SecretsCommand::List { used } => {
             let client = app.client()?;
             let query: &[_] = if used { &[("used", "1")] } else { &[] };

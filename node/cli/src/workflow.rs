@@ -33,15 +33,9 @@ pub enum WorkflowCommand {
         /// The run's id; nothing is started if it already exists [default: a generated id]
         #[arg(long)]
         id: Option<String>,
-        /// The input as JSON; @FILE reads a file, - reads stdin
-        #[arg(
-            long,
-            short,
-            value_name = "JSON",
-            default_value = "{}",
-            allow_hyphen_values = true
-        )]
-        data: String,
+        /// The input as JSON; @FILE reads a file, - reads stdin [default: {}]
+        #[arg(long, short, value_name = "JSON", allow_hyphen_values = true)]
+        data: Option<String>,
         /// Wait for the run to finish, and print its output
         #[arg(long)]
         wait: bool,
@@ -113,10 +107,13 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<()> {
         } => {
             let path = ["functions", &parse_versioned_name(&function)?, "runs"];
             let query = id.as_deref().map(|id| ("id", id));
-            let body = input(&data, WORKFLOW_VALUE_MAX_BYTES)?;
+            let body = input(data.as_deref().unwrap_or("{}"), WORKFLOW_VALUE_MAX_BYTES)?;
             let response = client
-                .bytes(&path, query.as_slice(), body, CALL_TIMEOUT)
+                .bytes(&path, query.as_slice(), body.clone(), CALL_TIMEOUT)
                 .await?;
+            if data.is_some() {
+                reject_other_input(&client, &response, &body).await?;
+            }
             report_start(app, &client, &response, wait).await
         }
         WorkflowCommand::List {
@@ -166,6 +163,22 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<()> {
             print_action(app, &client.delete(&["runs", &id]).await?, "Deleted")
         }
     }
+}
+
+/// Repeating a start is harmless, but with another input it would drop that input.
+async fn reject_other_input(client: &Client, response: &Response, input: &[u8]) -> Result<()> {
+    let RunStarted { id, duplicate, .. } = response.parse()?;
+    if !duplicate {
+        return Ok(());
+    }
+    let existing: RunDetails = client.get(&["runs", &id], &[]).await?.parse()?;
+    let input = if input.is_empty() { b"{}" } else { input };
+    if serde_json::from_slice(input).is_ok_and(|it: serde_json::Value| it == existing.input) {
+        return Ok(());
+    }
+    Err(CliError::Failed(format!(
+        "run {id} already exists with another input; nothing was started. Choose another --id"
+    )))
 }
 
 async fn report_start(

@@ -225,7 +225,7 @@ settings! {
     invocable_by: Vec<String>;
     /// Whether browsers get the static asset `index.html` where the function returns 404, as single-page apps need.
     spa: bool;
-    /// Whether the static assets `_headers` and `_redirects` are applied as rules instead of being served.
+    /// Whether the static assets `_headers` and `_redirects` are applied as rules. Every new deploy applies them.
     asset_rules: bool;
     /// Limits on the requests of each caller and each client address, counted across the cluster.
     #[in_metadata(serde(deserialize_with = "crate::rate_limit::unless_off"))]
@@ -239,7 +239,7 @@ settings! {
     reuse: bool;
     /// The queues whose messages invoke the function. The CLI takes them from the configuration of a Wrangler project.
     queue_consumers: Vec<QueueConsumer>;
-    /// If present, static assets follow Cloudflare's rules instead of `spa` and `asset_rules`.
+    /// If present, static assets follow Cloudflare's rules instead of `spa`.
     asset_routing: Option<AssetRouting>;
     /// Whether the platform sets the request header `CF-Connecting-IP` to the client's address.
     client_ip_header: bool;

@@ -4,6 +4,7 @@
 mod cli;
 mod csv_import;
 mod encodings;
+mod exact_imports;
 mod faults;
 mod from_functions;
 mod http;

@@ -8,6 +8,7 @@ mod folders;
 mod generated;
 mod project;
 mod records;
+mod strays;
 mod triggers;
 
 use orama_tests::{Node, Orama, Tenant};
@@ -181,42 +182,50 @@ async fn migrate_applies_each_file_once_and_atomically() {
     let node = Node::start().await;
     let (_tenant, orama) = prepared(&node, "directory").await;
     let dir = orama.home().join("migrations");
-    std::fs::create_dir_all(dir.join("001_prisma")).unwrap();
-    std::fs::write(dir.join("001_prisma/migration.sql"), PRISMA).unwrap();
     let mut rows: String = (0..131)
         .map(|n| format!("INSERT INTO orders VALUES ({n});\n"))
         .collect();
     rows.insert_str(0, "CREATE TABLE orders (id INTEGER PRIMARY KEY);\n");
     let wrong = format!("{rows}INSERT INTO orders VALUES (7);\n");
-    std::fs::write(dir.join("002_orders.sql"), wrong).unwrap();
+    let write = |name: &str, sql: &str| {
+        std::fs::create_dir_all(dir.join(name)).unwrap();
+        std::fs::write(dir.join(name).join("migration.sql"), sql).unwrap();
+    };
+    write("001_prisma", PRISMA);
+    write("002_orders", &wrong);
+    // The tables were made without a migration.
+    write("000_baseline", "");
+    orama
+        .ok(&["db", "migrate", "--mark-applied", "000_baseline"])
+        .await;
     let failed = orama.run(&["db", "migrate"]).await.expect_code(1);
     assert_eq!(failed.stdout, "Applied 001_prisma\n");
     for words in [
-        "002_orders.sql, line 133",
+        "002_orders, line 133",
         "UNIQUE",
-        "002_orders.sql was rolled back",
+        "002_orders was rolled back",
     ] {
         assert!(failed.stderr.contains(words), "{failed:?}");
     }
     assert_migrated(&orama, "migrate").await;
 
-    std::fs::write(dir.join("002_orders.sql"), &rows).unwrap();
+    write("002_orders", &rows);
     // Two deploy pipelines migrate concurrently.
     let both = tokio::join!(orama.run(&["db", "migrate"]), orama.run(&["db", "migrate"]));
     both.0.expect_code(0);
     both.1.expect_code(0);
     let output = orama.ok(&["db", "migrate"]).await;
-    assert!(output.contains("all 2 migration(s)"), "{output}");
+    assert!(output.contains("all 3 migration(s)"), "{output}");
     let count = ["db", "query", "--csv", "SELECT count(*) AS n FROM orders"];
     assert_eq!(orama.ok(&count).await, "n\r\n131\r\n");
 
     // With CR line ends, a comment still ends with its line: in a migration, an import, the shell and on stdin.
-    let file = dir.join("003_cr.sql");
+    let file = dir.join("003_cr/migration.sql");
     let script = "-- Ada's order\rDELETE FROM orders -- only one\rWHERE id = (SELECT max(id) FROM orders);\r";
-    std::fs::write(&file, script).unwrap();
+    write("003_cr", script);
     for words in [
         &["db", "migrate"][..],
-        &["db", "import", "migrations/003_cr.sql"],
+        &["db", "import", "migrations/003_cr/migration.sql"],
         &["db", "shell"],
         &["db", "exec", "-"],
     ] {

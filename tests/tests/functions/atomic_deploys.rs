@@ -46,15 +46,6 @@ async fn deploy_of_several_functions_is_atomic() {
             "Unchanged: mailer version 1\n{mailer_url}Unchanged: orders version 1\n{orders_url}"
         )
     );
-    std::fs::create_dir(shop.join("orders/migrations")).unwrap();
-    let stderr = orama.run(&deploy).await.expect_code(0).stderr;
-    assert!(stderr.contains("orders/migrations are not"), "{stderr}");
-    let single_deploy = orama.run(&["deploy", "shop/orders", "--no-build"]).await;
-    assert!(
-        !single_deploy.stderr.contains("not applied"),
-        "{single_deploy:?}"
-    );
-    std::fs::remove_dir(shop.join("orders/migrations")).unwrap();
     // A changed setting also creates a version.
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: b}\n");
     assert_eq!(
@@ -189,4 +180,25 @@ async fn rollback_restores_the_versions_settings_and_triggers() {
         .run(&["function", "download", "orders@4", "copy"])
         .await;
     assert!(second_download.expect_code(2).stderr.contains("exists"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_function_is_not_published_without_its_own_migrations() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&tenant);
+    let shop = orama.home().join("shop");
+    project(&shop, "orders", "1", "");
+    project(&shop, "mailer", "1", "");
+    let migrations = shop.join("orders/migrations");
+    std::fs::create_dir(&migrations).unwrap();
+    let deploy = ["deploy", "shop", "--no-build"];
+    orama.ok(&deploy).await;
+    project(&shop, "orders", "2", "");
+    std::fs::write(migrations.join("1_orders.sql"), "CREATE TABLE orders(id);").unwrap();
+    let rejected = orama.run(&deploy).await.expect_code(1);
+    assert!(rejected.stderr.contains("1_orders.sql in"), "{rejected:?}");
+    assert_eq!(tenant.versions("orders").await.len(), 1);
+    orama.ok(&["db", "migrate", "shop/orders/migrations"]).await;
+    orama.ok(&deploy).await;
 }

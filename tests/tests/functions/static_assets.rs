@@ -383,16 +383,12 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
     }
     let get_site = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
 
-    // Without the settings, the rule files are plain files.
-    let output = orama.run_in(&dir, &["deploy"]).await.expect_code(0);
-    assert_eq!(output.stderr.matches("`asset_rules: true`").count(), 2);
-    assert_eq!(get_site("/_redirects", "").await.text(), redirects);
-    get_site("/blog/a", BROWSER).await.expect(404);
+    write(&dir, "public/_worker.js", "server code");
+    orama.run_in(&dir, &["deploy"]).await.expect_code(0);
+    get_site("/_redirects", "").await.expect(404);
+    get_site("/_worker.js", "").await.expect(404);
     let page = get_site("/", "").await;
-    assert_eq!(page.header("x-frame-options"), "SAMEORIGIN");
-    assert_eq!(values(&page, "x-tag"), "");
-    let links = get_site("/.well-known/apple-app-site-association", "").await;
-    assert_eq!(links.header("content-type"), "application/json");
+    assert_eq!(values(&page, "x-tag"), "a");
 
     write(
         &dir,
@@ -462,16 +458,15 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
     let archive = orama_proto::asset_archive::pack(&files.into()).unwrap();
     let archive = String::from_utf8(archive).unwrap();
     let deploy = || Deploy::new("raw", &guests::echo()).field("pages", &archive);
-    let stored = tenant.deploy(deploy()).await;
+    let routed = deploy().metadata("asset_routing", json!({}));
+    let stored = tenant.deploy(routed).await;
     let atomic = json!({"functions": [{
-        "metadata": {"name": "raw", "asset_rules": true},
+        "metadata": {"name": "raw"},
         "wasm_cid": stored.wasm_cid,
         "pages": {"cid": stored.pages_cid},
     }]});
     for reply in [
-        tenant
-            .try_deploy(deploy().metadata("asset_rules", json!(true)))
-            .await,
+        tenant.try_deploy(deploy()).await,
         tenant.json(Method::POST, "/v1/deployments", &atomic).await,
     ] {
         reply.expect_error(ErrorCode::ValidationFailed, &["_redirects, line 2"]);

@@ -39,7 +39,7 @@ async fn a_single_page_app_works_in_a_browser() {
     api.deploy(Deploy::new("echo", &echo).public()).await;
     let orama = Orama::for_tenant(&node.tenant("shop").await);
     let dir = orama.home().join("site");
-    let yaml = "name: site\npublic: true\nsite: true\nspa: true\nasset_rules: true\n";
+    let yaml = "name: site\npublic: true\nsite: true\nspa: true\n";
     let page = |name| format!("<script>parent.postMessage('{name}', '*')</script><body>{name}");
     for (file, content) in [
         ("function.yaml", yaml),

@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 const ORDER: &str = r#"export default {
-  async workflow({ price, broken }, step) {
+  async workflow({ price = 0, broken }, step) {
     const paid = await step.do("charge", () => price * 2);
     if (broken && VERSION === 1) throw new Error("no \x1b[2J stock");
     return { paid, parcel: await step.waitFor("shipped", { timeout: "3d" }) };
@@ -44,6 +44,10 @@ async fn cli_manages_workflow_runs_within_the_scopes_of_its_key() {
     let start = r#"workflow start order --id a --data {"price":21}"#;
     assert_line(&ok(start).await, &["Started run a on version 1"]);
     assert_line(&ok(start).await, &["already exists"]);
+    assert_line(
+        &fails(&start.replace("21", "22"), 1).await,
+        &["another input"],
+    );
     while shop.get("/v1/runs/a").await.expect(200).json()["run"]["status"] == "running" {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -135,7 +135,7 @@ impl Site {
 }
 
 fn keeping(secs: u32) -> String {
-    format!("{PUBLIC}spa: true\nasset_rules: true\nkeep_hashed_assets_sec: {secs}\n")
+    format!("{PUBLIC}spa: true\nkeep_hashed_assets_sec: {secs}\n")
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -249,7 +249,7 @@ async fn the_console_shows_aborts_and_promotes_a_canary() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_says_that_it_does_not_exercise_object_classes() {
+async fn a_watch_does_not_promote_untested_object_classes() {
     let node = Node::start().await;
     let orama = &Orama::for_tenant(&node.tenant("acme").await);
     let write = |file, text| std::fs::write(orama.home().join(file), text).unwrap();
@@ -262,16 +262,9 @@ async fn a_watch_says_that_it_does_not_exercise_object_classes() {
     write("function.js", "export class Cart { fetch() { throw 1; } }");
     expect(
         orama,
-        "function deploy --canary 10 --watch 1s",
+        "function deploy --canary 10 --watch 1h",
         1,
-        "classes of shop (Cart)",
-    )
-    .await;
-    expect(
-        orama,
-        "function deploy --canary 10 --watch 1h --fail-on-untested",
-        1,
-        "until the promotion; shop@3 was aborted",
+        "function promote shop`; shop@2 was aborted",
     )
     .await;
 }

@@ -91,7 +91,7 @@ async fn migrations_are_chosen_ordered_and_recognised_as_in_wrangler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_record_of_migrations_losing_rows_needs_a_flag() {
+async fn without_a_record_of_migrations_using_rows_needs_a_flag() {
     let node = Node::start().await;
     let orama = Orama::for_tenant(&node.tenant("imported").await);
     // Neither an empty table in Drizzle's format nor another folder's migration is a record of these.
@@ -112,13 +112,10 @@ async fn without_a_record_of_migrations_losing_rows_needs_a_flag() {
              DROP TABLE log; ALTER TABLE new RENAME TO log;"
         )
     };
-    for (sql, loses_rows) in [
-        (
-            "DROP TABLE empty; DELETE FROM log WHERE at = 1 -- one",
-            false,
-        ),
-        (rebuild("name, at").as_str(), false),
-        (rebuild("name").as_str(), true),
+    for (sql, uses_rows) in [
+        ("DROP TABLE empty; ALTER TABLE log ADD COLUMN n", false),
+        ("DELETE FROM log WHERE at = 1 -- one", true),
+        (rebuild("name, at").as_str(), true),
         ("delete from main.[LOG]", true),
         ("DELETE FROM log WHERE at > 0", true),
         ("ALTER TABLE log RENAME TO old; DROP TABLE old", true),
@@ -126,10 +123,10 @@ async fn without_a_record_of_migrations_losing_rows_needs_a_flag() {
     ] {
         write(&orama, "migrations/2.sql", sql);
         let output = orama.run(&["db", "migrate", "--dry-run"]).await;
-        assert_eq!(output.code, i32::from(loses_rows), "{sql}: {output:?}");
+        assert_eq!(output.code, i32::from(uses_rows), "{sql}: {output:?}");
         assert_eq!(
             output.stderr.contains("--allow-data-loss"),
-            loses_rows,
+            uses_rows,
             "{sql}: {output:?}"
         );
     }

@@ -142,7 +142,10 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
         dir,
         &[(".dev.vars", "KEY=second"), ("bad", "NEW=1\nhunter2")],
     );
-    orama.ok_in(dir, &["secrets", "import"]).await;
+    fails(&orama, dir, &["secrets", "import"], &["set already: KEY"]).await;
+    orama
+        .ok_in(dir, &["secrets", "import", "--skip-existing"])
+        .await;
     let output = orama.run_in(dir, &["secrets", "import", "bad"]).await.all();
     assert!(
         output.contains("bad:2") && !output.contains("hunter2"),

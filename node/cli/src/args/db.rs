@@ -191,6 +191,9 @@ pub struct DbRestoreArgs {
     /// Restore only this table, and keep the others as they are; can be repeated
     #[arg(long = "table", value_name = "NAME")]
     pub tables: Vec<String>,
+    /// Restore the named tables even if a delete has cascaded to others, whose rows then stay deleted
+    #[arg(long, requires = "tables")]
+    pub ignore_cascades: bool,
     /// Skip the confirmation prompt
     #[arg(long, short)]
     pub yes: bool,
@@ -251,12 +254,51 @@ pub struct ImportArgs {
     /// The unquoted CSV value that means NULL, such as NA
     #[arg(long, value_name = "TEXT", requires = "table")]
     pub null: Option<String>,
-    /// Column types for a new table, such as zip=TEXT: TEXT, INTEGER, REAL, BOOLEAN or BLOB
+    /// Column types for a new table, such as zip=TEXT: TEXT, INTEGER, REAL, BOOLEAN, BLOB, DATE or DATETIME
     #[arg(long, value_name = "COLUMN=TYPE", value_delimiter = ',', value_parser = column_type, requires = "table")]
     pub types: Vec<ColumnType>,
+    /// The decimal mark of a CSV file, for numbers such as 1.200 [default: what the column shows]
+    #[arg(long, value_name = "MARK", requires = "table")]
+    pub decimal_mark: Option<DecimalMark>,
+    /// The order of day and month in a CSV file, for dates such as 03/04/2026 [default: what the column shows]
+    #[arg(long, value_name = "ORDER", requires = "table")]
+    pub date_order: Option<DateOrder>,
+    /// Keep the ' with which an export of CSV stops text from running as a formula
+    #[arg(long, requires = "table")]
+    pub verbatim: bool,
+    /// What to do with the times that Go's SQLite drivers write, such as 2026-01-02 15:04:05+01:00
+    #[arg(long, value_name = "ACTION")]
+    pub times: Option<Times>,
     /// Whether another command made the file, so that the user cannot resume its import.
     #[arg(skip)]
     pub is_temporary: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum DecimalMark {
+    Point,
+    Comma,
+}
+
+impl DecimalMark {
+    pub fn character(self) -> char {
+        match self {
+            Self::Point => '.',
+            Self::Comma => ',',
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum DateOrder {
+    Dmy,
+    Mdy,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Times {
+    Convert,
+    Keep,
 }
 
 /// A column type from `--types`.
@@ -289,7 +331,7 @@ pub struct MigrateArgs {
     /// List the pending migrations without applying them
     #[arg(long)]
     pub dry_run: bool,
-    /// Let DROP TABLE cascade to other tables, and let migrations drop or empty tables of a database without a record
+    /// Let migrations cascade to other tables, and run on the rows of a database that has no record of them
     #[arg(long)]
     pub allow_data_loss: bool,
     /// Let a migration rebuild a table or view without its triggers
@@ -317,13 +359,14 @@ fn separator(text: &str) -> Result<char, String> {
 }
 
 fn column_type(text: &str) -> Result<ColumnType, String> {
-    let expected =
-        || "expected COLUMN=TYPE with TEXT, INTEGER, REAL, BOOLEAN or BLOB, such as zip=TEXT";
+    let expected = || "expected COLUMN=TYPE with TEXT, INTEGER, REAL, BOOLEAN, BLOB, DATE or DATETIME, such as zip=TEXT";
     let (name, declared) = text.rsplit_once('=').ok_or_else(expected)?;
     let name = name.trim().to_owned();
     let declared = declared.to_ascii_uppercase();
     match declared.as_str() {
-        "TEXT" | "INTEGER" | "REAL" | "BOOLEAN" | "BLOB" if !name.is_empty() => {
+        "TEXT" | "INTEGER" | "REAL" | "BOOLEAN" | "BLOB" | "DATE" | "DATETIME"
+            if !name.is_empty() =>
+        {
             Ok(ColumnType { name, declared })
         }
         _ => Err(expected().into()),

@@ -218,9 +218,6 @@ pub struct ReleaseArgs {
     /// Promote the canary after this time, such as 5m; abort it if it fails more often or gets too little traffic
     #[arg(long, value_name = "DURATION", requires = "canary", value_parser = duration_up_to_a_day)]
     pub watch: Option<Duration>,
-    /// Abort a watched canary that has Durable Object classes, whose code runs only after the promotion
-    #[arg(long, requires = "watch")]
-    pub fail_on_untested: bool,
 }
 
 /// `orama deploy`
@@ -235,7 +232,7 @@ pub struct DeployAllArgs {
     /// Skip the builds and deploy each existing function.wasm
     #[arg(long)]
     pub no_build: bool,
-    /// Let DROP TABLE cascade to other tables, and let migrations drop or empty tables of a database without a record
+    /// Let migrations cascade to other tables, and run on the rows of a database that has no record of them
     #[arg(long)]
     pub allow_data_loss: bool,
     /// Let a migration rebuild a table or view without its triggers
@@ -470,6 +467,9 @@ pub enum SecretsCommand {
         /// Also replace the secrets that are set already
         #[arg(long)]
         overwrite: bool,
+        /// Keep the secrets that are set already, and import the others
+        #[arg(long, conflicts_with = "overwrite")]
+        skip_existing: bool,
         /// The encoding of the file
         #[command(flatten)]
         encoding: super::EncodingArgs,

@@ -89,6 +89,10 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
     let import = ImportArgs {
         file: copy.0.to_path_buf(),
         from: 1,
+        decimal_mark: None,
+        date_order: None,
+        verbatim: false,
+        times: Some(crate::args::Times::Keep),
         is_temporary: true,
         ..ImportArgs::default()
     };

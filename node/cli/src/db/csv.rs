@@ -17,7 +17,6 @@ pub(super) struct CsvWriter {
     /// Whether formulas are written as they are.
     verbatim: bool,
     has_header: bool,
-    has_warned: bool,
 }
 
 impl CsvWriter {
@@ -28,7 +27,7 @@ impl CsvWriter {
         }
     }
 
-    fn text(&mut self, out: &mut Output, text: &str) -> String {
+    fn text(&self, out: &Output, text: &str) -> String {
         let text = if out.is_terminal() {
             &printable(text)
         } else {
@@ -36,9 +35,6 @@ impl CsvWriter {
         };
         if self.verbatim || !is_formula(text) {
             return field(text);
-        }
-        if !std::mem::replace(&mut self.has_warned, true) {
-            out.warn("text that a spreadsheet would run as a formula gets a leading '; --verbatim keeps it unchanged");
         }
         csv_cell(text).into_owned()
     }
@@ -121,7 +117,7 @@ mod tests {
             out.text(),
             "\"'=a\",b\r\n\"'@SUM(1)\",-5\r\n\"x;=1\",\"'-5\"\r\n"
         );
-        assert_eq!(err.text().matches("--verbatim").count(), 1);
+        assert_eq!(err.text(), "");
         assert_eq!(csv(json), "=a,b\r\n@SUM(1),-5\r\n\"x;=1\",-5\r\n");
     }
 

@@ -2,6 +2,7 @@
 //! is atomic, unless it has too many rows for one transaction.
 
 mod columns;
+mod dates;
 mod file;
 mod inference;
 mod numbers;
@@ -19,7 +20,7 @@ use super::import::blocking;
 use super::staging::{self, AbortOutcome};
 use super::{Statement, progress, select, values};
 use crate::App;
-use crate::args::ImportArgs;
+use crate::args::{DecimalMark, ImportArgs};
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
@@ -48,6 +49,10 @@ pub(super) async fn run(
         null: args.null.clone(),
         from: args.from,
         skip_lines: args.skip_lines.unwrap_or(0),
+        decimal_mark: args.decimal_mark.map(DecimalMark::character),
+        date_order: args.date_order,
+        verbatim: args.verbatim,
+        times: args.times,
     };
     progress::reading(app, &args.file);
     let parsed = blocking(move || {
@@ -68,6 +73,11 @@ pub(super) async fn run(
     } else {
         csv_file.infer_columns(&args.types).map_err(invalid)?
     };
+    if args.date_order.is_some() && !columns.iter().any(Column::holds_times) {
+        return Err(CliError::Usage(
+            "--date-order needs a column of the type DATE or DATETIME. For a new table, add --types COLUMN=DATE".into(),
+        ));
+    }
     if !table_exists {
         warn_about_types(app, &csv_file, &columns);
     }
@@ -133,20 +143,12 @@ fn warn_about_types(app: &mut App, csv_file: &CsvFile, columns: &[Column]) {
         let mut columns = columns.iter();
         columns.any(|column| column.name == name && column.declared == declared)
     };
-    for (name, cell) in csv_file.ambiguous_decimals() {
-        if has_type(name, "REAL") {
-            app.out.warn(format_args!(
-                "in column {name:?}, {:?} on line {} is read as a decimal number; if it has a thousands separator, save the file without those",
-                cell.text, cell.line
-            ));
-        }
-    }
     for (name, outlier) in csv_file.outliers() {
         if has_type(name, "TEXT") {
             let line = outlier.line;
             let text = &outlier.text;
             let advice = if outlier.is_ambiguous {
-                "if that is a number, save the file without thousands separators".into()
+                "if that is a number, name the file's decimal mark with --decimal-mark".into()
             } else {
                 format!("--null {text:?} imports such cells as NULL")
             };

@@ -215,17 +215,133 @@ async fn import(responses: Vec<(u16, &str)>) -> CommandOutcome {
     run_mocked(&["db", "import", &path, "--table", "t"], responses).await
 }
 
-#[test]
-fn decimals_that_may_be_thousands_are_reported_in_files_with_semicolons() {
-    for (text, expected) in [
-        ("a;b\n950;1,5\n1.200;1,200\n", &["1.200"][..]),
-        ("a;b\n1.200,5;1\n1.200;2\n", &[]),
-        ("a,b\n950,1\n1.200,2\n", &[]),
-    ] {
-        let file = csv(text).unwrap();
-        let cells = file.ambiguous_decimals().map(|(_, cell)| cell.text);
-        assert_eq!(Vec::from_iter(cells), expected, "{text}");
+/// The cells of the first column, as they are sent to a new table or one with this type.
+fn first_column(text: &str, declared: Option<&str>, options: CsvOptions) -> Result<String, String> {
+    let read = || {
+        let file = CsvFile::parse(text.as_bytes().to_vec(), options)?;
+        let columns = match declared {
+            Some(declared) => file.match_columns(&table_columns(&[("a", declared), ("b", "")]))?,
+            None => file.infer_columns(&[])?,
+        };
+        let rows = file.rows(&columns).map(|row| match &row?.1[0] {
+            orama_proto::sql::SqlValue::Text(text) => Ok(text.to_string()),
+            other => Ok(format!("{other:?}")),
+        });
+        Ok::<_, CsvError>(rows.collect::<Result<Vec<_>, CsvError>>()?.join("|"))
+    };
+    read().map_err(|error| error.to_string())
+}
+
+fn assert_read(actual: Result<String, String>, expected: Result<&str, &str>, text: &str) {
+    match (&actual, expected) {
+        (Ok(cells), Ok(expected)) if cells == expected => {}
+        (Err(error), Err(expected)) if error.contains(expected) => {}
+        _ => panic!("{text:?} gave {actual:?}, not {expected:?}"),
     }
+}
+
+#[test]
+fn numbers_are_converted_only_if_one_reading_fits() {
+    let thousand = "a;b\n950;x\n1.200;x\n";
+    for (text, declared, decimal_mark, expected) in [
+        (thousand, None, None, Err("line 3: \"1.200\" in column")),
+        (thousand, Some("REAL"), None, Err("--decimal-mark")),
+        (thousand, None, Some(','), Ok("950|1200")),
+        (thousand, None, Some('.'), Ok("950|1.200")),
+        (
+            "a;b\n1.200;x\n1.5;x\n",
+            Some("REAL"),
+            Some(','),
+            Err("line 3: \"1.5\" does not fit"),
+        ),
+        (
+            "a,b\n3,x\n1.125,x\n",
+            Some("INTEGER"),
+            None,
+            Err("not a whole number"),
+        ),
+        (thousand, Some("INTEGER"), Some(','), Ok("950|1200")),
+        (thousand, Some("TEXT"), None, Ok("950|1.200")),
+        (
+            "a;b\n1.200,5;x\n1.200;x\n",
+            Some("REAL"),
+            None,
+            Ok("1200.5|1200"),
+        ),
+        ("a;b\n1,5;x\n1,200;x\n", None, None, Ok("1.5|1.200")),
+        ("a,b\n950,x\n1.200,x\n", None, None, Err("--decimal-mark")),
+        ("a,b\n950,x\n1.234,x\n", None, None, Ok("950|1.234")),
+    ] {
+        let options = CsvOptions {
+            decimal_mark,
+            ..CsvOptions::default()
+        };
+        assert_read(first_column(text, declared, options), expected, text);
+    }
+}
+
+#[test]
+fn dates_are_converted_only_if_one_reading_fits() {
+    use crate::args::DateOrder::{Dmy, Mdy};
+    for (cells, date_order, expected) in [
+        ("25.11.2026|03.04.2026", None, Ok("2026-11-25|2026-04-03")),
+        ("03.04.2026 9:05", None, Ok("2026-04-03 09:05:00")),
+        ("03/04/2026|11/25/2026", None, Ok("2026-03-04|2026-11-25")),
+        ("03/04/2026|25/11/2026", None, Ok("2026-04-03|2026-11-25")),
+        ("2026-11-25 10:00:00", None, Ok("2026-11-25 10:00:00")),
+        ("03/04/2026", None, Err("--date-order")),
+        ("03/04/2026", Some(Dmy), Ok("2026-04-03")),
+        ("03/04/2026", Some(Mdy), Ok("2026-03-04")),
+        ("25/11/2026|11/25/2026", None, Err("line 3")),
+        ("11/25/2026|03.04.2026", None, Err("line 2")),
+        ("2026-25-11", None, Err("line 2")),
+        ("31.02.2026", None, Err("line 2")),
+        ("25.11.26", None, Err("four digits")),
+        ("soon", None, Err("line 2")),
+    ] {
+        let text = format!("a;b\n{};x\n", cells.replace('|', ";x\n"));
+        let options = CsvOptions {
+            date_order,
+            ..CsvOptions::default()
+        };
+        assert_read(
+            first_column(&text, Some("DATETIME"), options),
+            expected,
+            &text,
+        );
+    }
+}
+
+#[test]
+fn a_time_with_a_zone_is_converted_or_kept_on_request() {
+    use crate::args::Times::{Convert, Keep};
+    let text = "a;b\n2026-01-02 03:04:05+01:00;x\n";
+    for (times, expected) in [
+        (None, Err("--times convert")),
+        (Some(Convert), Ok("2026-01-02 02:04:05")),
+        (Some(Keep), Ok("2026-01-02 03:04:05+01:00")),
+    ] {
+        let options = CsvOptions {
+            times,
+            ..CsvOptions::default()
+        };
+        assert_read(
+            first_column(text, Some("DATETIME"), options),
+            expected,
+            text,
+        );
+    }
+}
+
+#[test]
+fn json_is_not_read_as_csv() {
+    for text in [
+        "{\"a\":1,\"b\":2}\n{\"a\":3,\"b\":4}\n",
+        "[\n {\"a\": 1}\n]",
+    ] {
+        assert_eq!(csv(text).unwrap_err(), CsvError::Json);
+    }
+    assert_eq!(csv("[id],[name]\n1,Ada\n").unwrap().rows, 1);
 }
 
 #[tokio::test]

@@ -78,7 +78,7 @@ pub(super) async fn restore(app: &mut App, client: &Client, args: DbRestoreArgs)
         at: args.at,
         tables: Some(args.tables).filter(|tables| !tables.is_empty()),
     };
-    let dropped = preview(app, client, &body).await?;
+    let dropped = preview(app, client, &body, args.ignore_cascades).await?;
     let question = format!("Restore {subject} of {location} to {at}?");
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
 
@@ -126,6 +126,7 @@ async fn preview(
     app: &mut App,
     client: &Client,
     body: &DatabaseRestoreRequest,
+    ignores_cascades: bool,
 ) -> Result<Vec<String>> {
     let path = ["rqlite", "history", "preview"];
     let preview: DatabaseRestorePreview = client
@@ -143,16 +144,17 @@ async fn preview(
         }
         app.out.warn(warning);
     }
-    if !preview.cascaded.is_empty() {
+    if !preview.cascaded.is_empty() && !ignores_cascades {
         let flags: String = preview
             .cascaded
             .iter()
             .map(|table| table_flag(table))
             .collect();
-        app.out.warn(format_args!(
-            "a delete may have cascaded to {}; to restore those rows too, add{flags}",
+        return Err(CliError::Failed(format!(
+            "a delete may have cascaded to {}; nothing was changed. To restore those rows too, add{flags}. To keep \
+             them as they are now, add --ignore-cascades",
             describe_tables(&preview.cascaded)
-        ));
+        )));
     }
     Ok(preview.dropped)
 }

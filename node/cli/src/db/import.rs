@@ -6,8 +6,10 @@
 mod batch;
 mod control;
 mod key_checks;
+mod operation;
 mod replace;
 mod script;
+mod search_indexes;
 mod shell_dump;
 mod source;
 
@@ -22,13 +24,14 @@ pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
 use self::key_checks::KeyChecks;
 pub(super) use self::key_checks::check as check_foreign_keys;
 pub(super) use self::script::{Script, TOO_LARGE, digested_form};
-use self::source::{FileSummary, OneTable, ReadError, Source};
+use self::source::{FileSummary, OneTable, ReadError, Reading, Source};
 pub(super) use self::source::{Kind, SQL_FILE_MAX_BYTES};
 use super::csv_import;
 use super::csv_import::NOT_IMPORTED;
 use super::progress::{self, Progress};
+use super::{Statement, exec};
 use crate::App;
-use crate::args::ImportArgs;
+use crate::args::{ImportArgs, Times};
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
@@ -67,10 +70,14 @@ pub(super) async fn run(
                 || (args.chunked && !args.replace)
                 || args.null.is_some()
                 || args.skip_lines.is_some()
+                || args.decimal_mark.is_some()
+                || args.date_order.is_some()
+                || args.verbatim
                 || !args.types.is_empty() =>
         {
             return Err(CliError::Usage(
-                "--separator, --skip-lines, --null, --types and --chunked without --replace are only for CSV files".into(),
+                "--separator, --skip-lines, --null, --types, --decimal-mark, --date-order, --verbatim and --chunked without \
+                 --replace are only for CSV files".into(),
             ));
         }
         (None, Err(error)) => {
@@ -85,8 +92,13 @@ pub(super) async fn run(
     let encoding = args.encoding.get();
     let replace = args.replace;
     let table = args.table.clone().map(|name| OneTable { name, replace });
-    let opened = blocking(move || open_and_check(&path, encoding, table));
+    let times = args.times;
+    let opened = blocking(move || open_and_check(&path, encoding, table, times));
     let (source, summary) = interrupt.run_with_note(opened, NOT_IMPORTED).await??;
+    let mut rebuilds = Vec::new();
+    if let Some(table) = args.table.as_ref().filter(|_| args.replace) {
+        rebuilds = search_indexes::rebuilds(client, table).await?;
+    }
     if summary.skipped > 0 {
         app.out.warn(format_args!(
             "{} statement(s) such as BEGIN and COMMIT are skipped: an import has its own transactions",
@@ -106,7 +118,16 @@ pub(super) async fn run(
     }
     // Replace atomically, unless the import is chunked or resumes a chunked import with `--from`.
     if args.replace && !args.chunked && args.from <= 1 {
-        let transactions = replace::run(app, client, source, summary.statements, interrupt).await?;
+        let source = (source, reading(&args));
+        let transactions = replace::run(
+            app,
+            client,
+            source,
+            summary.statements,
+            &rebuilds,
+            interrupt,
+        )
+        .await?;
         key_checks::check(app, client, None).await?;
         return report(app, summary, summary.statements, transactions, false);
     }
@@ -119,10 +140,28 @@ pub(super) async fn run(
     };
     let mut import = Import::new(client, summary, &args);
     import.send_all(app, &args.file, source, interrupt).await?;
+    for rebuild in &rebuilds {
+        let failed = |error: CliError| {
+            error.and(format_args!(
+                "the rows are imported, so run: {}",
+                rebuild.sql
+            ))
+        };
+        exec(client, &Statement::plain(&rebuild.sql))
+            .await
+            .map_err(failed)?;
+    }
     if import.skipped_foreign_keys {
         key_checks::check(app, client, tolerated).await?;
     }
     report(app, summary, import.statements, import.transactions, false)
+}
+
+fn reading(args: &ImportArgs) -> Reading {
+    match args.times {
+        Some(Times::Convert) => Reading::ConvertingImport,
+        Some(Times::Keep) | None => Reading::Import,
+    }
 }
 
 /// Opens and checks the file.
@@ -130,13 +169,14 @@ fn open_and_check(
     file: &Path,
     encoding: &'static Encoding,
     table: Option<OneTable>,
+    times: Option<Times>,
 ) -> Result<(Source, FileSummary)> {
     let source = Source::open(file, encoding, table).map_err(|error| match error {
         CliError::Failed(_) => error.and(NOT_IMPORTED),
         other => other,
     })?;
     let summary = source
-        .check()
+        .check(times)
         .map_err(|error| CliError::in_file(file, error).and(NOT_IMPORTED))?;
     Ok((source, summary))
 }
@@ -172,6 +212,7 @@ fn report(
 /// An import in progress.
 struct Import<'a> {
     client: &'a Client,
+    reading: Reading,
     /// Whether the file is a dump, whose rows all have their IDs.
     is_dump: bool,
     /// The first statement to send, counted from 1.
@@ -195,6 +236,7 @@ impl<'a> Import<'a> {
     fn new(client: &'a Client, summary: FileSummary, args: &ImportArgs) -> Self {
         Self {
             client,
+            reading: reading(args),
             is_dump: summary.is_dump,
             from: args.from,
             total: summary.statements,
@@ -216,11 +258,12 @@ impl<'a> Import<'a> {
         interrupt: &mut Interrupt,
     ) -> Result<()> {
         let (sender, mut batches) = mpsc::channel(READ_AHEAD);
+        let reading = self.reading;
         let from = self.from;
         let key_checks = self.key_checks;
         let mut progress = Progress::begin(app, "statements", self.total);
         let reader_task =
-            tokio::task::spawn_blocking(move || source.read(from, key_checks, &sender));
+            tokio::task::spawn_blocking(move || source.read(reading, from, key_checks, &sender));
         loop {
             let batch = tokio::select! {
                 batch = batches.recv(), if !self.is_interrupted => batch,

@@ -6,8 +6,8 @@
 
 mod apply;
 mod contents;
-mod data_loss;
 mod database;
+mod existing_rows;
 mod files;
 mod glob;
 mod layout;
@@ -22,7 +22,6 @@ use orama_proto::sql::{Counters, MigrationChecks, SchemaChecks};
 use serde_json::json;
 
 use self::apply::{Pending, apply};
-use self::data_loss::Tracker;
 pub(crate) use self::files::{D1Rules, Migrations};
 use self::files::{Migration, NESTED_UP_FILE, Role};
 use self::plan::{MARK_ADVICE, Plan};
@@ -137,8 +136,8 @@ pub(crate) async fn migrate(
     options: MigrateOptions,
 ) -> Result<MigrationReport> {
     let (plan, before) = plan(app, client, source).await?;
-    if let Some(doubt) = plan.doubt.filter(|_| !plan.pending.is_empty()) {
-        return Err(CliError::Failed(doubt).and(NOTHING_CHANGED));
+    if let Some(objection) = plan.objection.filter(|_| !plan.pending.is_empty()) {
+        return Err(CliError::Failed(objection).and(NOTHING_CHANGED));
     }
     let pending: Result<Vec<_>> = plan.pending.iter().map(|file| prepare(app, file)).collect();
     let mut pending = pending.map_err(|error| error.and(NOTHING_CHANGED))?;
@@ -150,14 +149,14 @@ pub(crate) async fn migrate(
             .progress(format_args!("{name} has no statements yet"));
     }
     if !plan.has_record && !options.allow_data_loss {
-        let mut tracker = Tracker::new(client, &before.tables);
         for migration in &pending {
-            let Some(table) = tracker.lost_table(&migration.script).await? else {
+            let used = existing_rows::used_table(client, &before.tables, &migration.script);
+            let Some(table) = used.await? else {
                 continue;
             };
             // The rows may come from a concurrent run.
             if database::applied_digests(client).await? == before.applied {
-                return Err(data_loss_error(migration, &table));
+                return Err(unrecorded_error(migration, &table));
             }
         }
     }
@@ -169,11 +168,13 @@ pub(crate) async fn migrate(
             ));
         }
         let was_empty = before.tables.is_empty();
-        let migration_checks = MigrationChecks {
-            allows_data_loss: options.allow_data_loss || was_empty,
-            allows_trigger_loss: options.allow_trigger_loss || was_empty,
-        };
         for (at, migration) in pending.iter().enumerate() {
+            let allows_data_loss = options.allow_data_loss || was_empty;
+            let migration_checks = MigrationChecks {
+                allows_data_loss,
+                allows_trigger_loss: options.allow_trigger_loss || was_empty,
+                rejects_cascades: migration.has_unknown_keys && !allows_data_loss,
+            };
             // The rows of an empty database get the IDs that SQLite would give them.
             let defers = was_empty && at + 1 < pending.len();
             let checks = SchemaChecks {
@@ -184,7 +185,7 @@ pub(crate) async fn migrate(
                     Counters::Keep
                 }),
             };
-            apply(app, client, migration, checks).await?;
+            apply(app, client, migration, checks, &plan.known_names).await?;
             if !app.out.json() {
                 app.out.line(format!("Applied {}", migration.name))?;
             }
@@ -200,6 +201,20 @@ pub(crate) async fn migrate(
     })
 }
 
+/// The name of the first migration that the database lacks.
+pub(crate) async fn first_pending(
+    app: &mut App,
+    client: &Client,
+    source: Migrations,
+) -> Result<Option<String>> {
+    // Such as a folder that a tool has just created.
+    if source.is_empty()? {
+        return Ok(None);
+    }
+    let (plan, _) = plan(app, client, source).await?;
+    Ok(plan.pending.into_iter().next().map(|file| file.name))
+}
+
 /// Parses a pending file.
 fn prepare(app: &mut App, file: &Migration) -> Result<Pending> {
     let name = file.name.clone();
@@ -207,11 +222,6 @@ fn prepare(app: &mut App, file: &Migration) -> Result<Pending> {
         return Err(CliError::Failed(format!("{name} {reason}. {MARK_ADVICE}")));
     }
     let script = file.contents.script()?;
-    if file.role == Role::Unlisted {
-        app.out.warn(format_args!(
-            "{name} is not in Drizzle's journal, and is applied in the order of its name"
-        ));
-    }
     for line in &script.tuning_lines {
         app.out.progress(format_args!(
             "{name}, line {line} is left out: the node tunes and maintains the database's file"
@@ -225,6 +235,7 @@ fn prepare(app: &mut App, file: &Migration) -> Result<Pending> {
     Ok(Pending {
         name,
         digest,
+        has_unknown_keys: file.rules.has_unknown_keys && !script.sets_foreign_keys,
         script,
     })
 }
@@ -290,12 +301,12 @@ async fn mark_applied(
     )
 }
 
-fn data_loss_error(migration: &Pending, table: &str) -> CliError {
+fn unrecorded_error(migration: &Pending, table: &str) -> CliError {
     CliError::Failed(format!(
-        "{} would drop or empty the table {table:?}, which has rows, and the database has no record of these \
-         migrations; nothing was changed. If the database was imported, import its table of migrations too \
-         (d1_migrations, or the migrations_table of the Wrangler file), or use --mark-applied. To delete the rows, run `orama db migrate` or \
-         `orama deploy` with --allow-data-loss",
+        "{} uses the table {table:?}, which has rows, and the database has no record of these migrations, so it may \
+         have run already; nothing was changed. If the database was imported, import its table of migrations too \
+         (d1_migrations, or the migrations_table of the Wrangler file). {MARK_ADVICE}. If none has run, add \
+         --allow-data-loss",
         migration.name
     ))
 }

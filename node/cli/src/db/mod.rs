@@ -4,6 +4,7 @@ mod copy;
 mod csv;
 mod csv_import;
 mod export;
+mod go_times;
 mod grid;
 mod history;
 mod import;

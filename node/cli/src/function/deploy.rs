@@ -46,8 +46,8 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
     let environment = target.environment.as_deref();
     let mut project = Project::open_for_gateway(&args.dir, environment)?;
     project.reject_unnamed(&target)?;
-    if let Some(sources) = SourceBuild::of(&project.dir, environment) {
-        warn_of_stale_output(app, &sources);
+    if let Some(sources) = SourceBuild::of(&project.dir, environment).filter(|_| !args.no_build) {
+        reject_stale_output(&sources)?;
     }
     if args.release.canary.is_some() {
         return super::deploy_all::publish(app, &mut [project], args, None, interrupt).await;
@@ -67,11 +67,6 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
     tokio::select! {
         () = interrupt.next() => return Err(interrupted_before_publish()),
         () = wrangler::open_next::prepare_caches(&client, &project, &mut app.out) => {}
-    }
-    for trigger in project.manifest.triggers.iter().flatten() {
-        if let Some(note) = trigger.note().filter(|_| project.wrangler.is_none()) {
-            app.out.warn(format_args!("{}: {note}", trigger.as_str()));
-        }
     }
     let (response, interrupted) =
         upload_with_retries(app, &client, &mut project, wasm, args.if_version, interrupt).await?;
@@ -115,7 +110,7 @@ pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn warn_of_stale_output(app: &mut App, sources: &SourceBuild) {
+pub(super) fn reject_stale_output(sources: &SourceBuild) -> Result<()> {
     if matches!(sources.builder, Builder::Script | Builder::Tool(_))
         && let Some(source) = sources.newer_source(COPY_TIME)
     {
@@ -124,10 +119,12 @@ pub(super) fn warn_of_stale_output(app: &mut App, sources: &SourceBuild) {
             Builder::Tool(line) => format!("`npx {line}`"),
             _ => "the `build` script".to_owned(),
         };
-        app.out.warn(format_args!(
-            "{source} is newer than the build output, which is deployed as it is; run {build} first"
-        ));
+        return Err(CliError::Failed(format!(
+            "{source} is newer than the build output: run {build} first. To deploy the output as it is, \
+             run `orama function build`, and deploy with --no-build"
+        )));
     }
+    Ok(())
 }
 
 pub(super) fn warn_of_late_nodes(app: &mut App, nodes: &[LateNode]) {

@@ -21,8 +21,8 @@ use super::build::on_save;
 use super::canary;
 use super::class_changes;
 use super::deploy::{
-    DEPLOY_TIMEOUT, interrupted_before_publish, prepare_classes, prepare_module, retry_delay,
-    warn_of_late_nodes, warn_of_stale_output,
+    DEPLOY_TIMEOUT, interrupted_before_publish, prepare_classes, prepare_module,
+    reject_stale_output, retry_delay, warn_of_late_nodes,
 };
 use super::discovery;
 use super::project::Project;
@@ -33,7 +33,7 @@ use super::wrangler::{self, d1};
 use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs};
 use crate::client::{Client, Response};
-use crate::db::migrate::{MigrateOptions, migrate};
+use crate::db::migrate::{MigrateOptions, first_pending, migrate};
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::secrets::dev_vars;
@@ -81,7 +81,7 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
     publish(app, &mut projects, &args, Some(migrations), interrupt).await
 }
 
-/// Runs the builds of Wrangler projects for `orama dev`. Any other deploy only warns of stale output.
+/// Runs the builds of Wrangler projects for `orama dev`. Any other deploy rejects stale output.
 async fn build_sources(
     app: &mut App,
     args: &DeployAllArgs,
@@ -93,8 +93,8 @@ async fn build_sources(
         };
         if args.dev {
             on_save::run(&build, &mut app.out).await?;
-        } else {
-            warn_of_stale_output(app, &build);
+        } else if !args.no_build {
+            reject_stale_output(&build)?;
         }
     }
     Ok(())
@@ -134,7 +134,7 @@ pub(super) async fn publish(
         ([project], true) if project.wrangler.is_some() => d1::migrations(project)?,
         _ => {
             let dir = args.dir.join(MIGRATIONS);
-            warn_of_other_migrations(app, projects, &dir);
+            reject_other_migrations(app, &client, projects, &dir).await?;
             Some(d1::migrations_in(dir, projects)?)
         }
     };
@@ -164,8 +164,7 @@ pub(super) async fn publish(
     let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;
     if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {
-        let is_strict = args.release.fail_on_untested;
-        canary::watch::run(app, &client, published, duration, is_strict, interrupt).await?;
+        canary::watch::run(app, &client, published, duration, interrupt).await?;
     }
     if app.out.json() {
         return app.out.value(&json!({
@@ -239,21 +238,31 @@ async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -
     advice::on_conflict(client, &names, result).await
 }
 
-/// Warns that per-project migrations are ignored. A namespace has one database, so its migrations must be in one
+/// Fails if a project has pending migrations of its own. A namespace has one database, so its migrations must be in one
 /// directory to have a defined order.
-fn warn_of_other_migrations(app: &mut App, projects: &[Project], applied_dir: &Path) {
+async fn reject_other_migrations(
+    app: &mut App,
+    client: &Client,
+    projects: &[Project],
+    applied_dir: &Path,
+) -> Result<()> {
     for project in projects {
-        let ignored_dir = project.dir.join(MIGRATIONS);
-        if ignored_dir.is_dir()
-            && ignored_dir.canonicalize().ok() != applied_dir.canonicalize().ok()
-        {
-            let ignored_dir = ignored_dir.display();
-            let applied_dir = applied_dir.display();
-            app.out.warn(format_args!(
-                "the migrations in {ignored_dir} are not applied: move them to {applied_dir}"
-            ));
+        let dir = project.dir.join(MIGRATIONS);
+        if !dir.is_dir() || dir.canonicalize().ok() == applied_dir.canonicalize().ok() {
+            continue;
+        }
+        let source = d1::migrations_in(dir.clone(), std::slice::from_ref(project))?;
+        if let Some(name) = first_pending(app, client, source).await? {
+            let dir = dir.display();
+            return Err(CliError::Failed(format!(
+                "{name} in {dir} is pending, and a deploy applies only {}. Move the migrations there, or first run \
+                 `{} db migrate {dir}`; nothing was changed",
+                applied_dir.display(),
+                app.orama()
+            )));
         }
     }
+    Ok(())
 }
 
 /// Builds all functions, and uploads the modules and static assets that the gateway does not have. Also returns whether

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use orama_proto::asset_archive::{self, AssetArchiveError};
 use orama_proto::asset_pieces::Patch;
-use orama_proto::asset_routing::WORKER;
 use orama_proto::asset_rules::{self, AssetRules};
 use orama_proto::limits::ASSETS_MAX_BYTES;
 use orama_proto::manifest::FILE_NAME;
@@ -61,7 +60,7 @@ pub fn is_static_only(project: &Project) -> bool {
 pub fn read_files(project: &Project) -> Result<(PathBuf, BTreeMap<String, Vec<u8>>)> {
     let (dir, hidden) = match &project.wrangler {
         Some(config) => (assets::directory(config)?, assets::hidden(config)),
-        None => (project.dir.join(PUBLIC), Vec::new()),
+        None => (project.dir.join(PUBLIC), Vec::from(assets::SERVER_CODE)),
     };
     let site = project
         .wrangler
@@ -89,29 +88,13 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
         return Ok(None);
     }
     let (dir, mut files) = read_files(project)?;
-    if files
-        .keys()
-        .any(|name| name.split('/').next() == Some(WORKER))
-    {
-        out.warn(format_args!(
-            "{} is published: if it is server code, list it in {PUBLIC}/{IGNORE_FILE}",
-            dir.join(WORKER).display()
-        ));
-    }
     let options = &project.manifest.spec.options;
     for file in asset_rules::FILES {
-        if options.asset_routing.is_some() {
-            // Nodes read rules as UTF-8.
-            if let Some(bytes) = files.get_mut(file) {
-                let text = crate::text::decode(bytes)
-                    .map_err(|error| CliError::in_file(&dir.join(file), error))?;
-                *bytes = text.as_bytes().to_vec();
-            }
-        } else if !options.asset_rules && files.contains_key(file) {
-            out.warn(format_args!(
-                "{} is published as a plain file: set `asset_rules: true` in {FILE_NAME} to apply its rules",
-                dir.join(file).display()
-            ));
+        // Nodes read rules as UTF-8.
+        if let Some(bytes) = files.get_mut(file) {
+            let text = crate::text::decode(bytes)
+                .map_err(|error| CliError::in_file(&dir.join(file), error))?;
+            *bytes = text.as_bytes().to_vec();
         }
     }
     if options.spa && !files.contains_key("index.html") {
@@ -125,10 +108,10 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
         return Ok(None);
     }
     let archive = asset_archive::pack(&files).map_err(|error| CliError::in_file(&dir, error))?;
-    if options.asset_rules {
+    if options.asset_routing.is_none() {
         // Validate the rules now, because the node does so only after `orama deploy` has applied the migrations.
         asset_rules::check(&archive).map_err(|error| CliError::in_file(&dir, error))?;
-    } else if options.asset_routing.is_some() {
+    } else {
         let rules = asset_archive::index(&archive)
             .and_then(|index| AssetRules::read(&archive, &index))
             .map_err(|error| CliError::in_file(&dir, error))?;

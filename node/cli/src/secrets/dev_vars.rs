@@ -12,7 +12,8 @@ use orama_proto::ContentId;
 use orama_proto::api::SecretList;
 use zeroize::Zeroizing;
 
-use super::import::{read, wranglers_files};
+use super::dotenv::{Dialect, read};
+use super::import::wranglers_files;
 use crate::App;
 use crate::client::Client;
 use crate::error::Result;
@@ -43,7 +44,7 @@ pub async fn load(app: &mut App, client: &Client, dirs: &[&Path]) -> Result<()> 
     let mut wanted = BTreeMap::new();
     for file in files.filter(|file| file.is_file()) {
         // Wrangler skips a line that it cannot read, so the project must still be deployed.
-        let Ok(secrets) = read(&[file], UTF_8, ToString::to_string, &mut app.out)
+        let Ok(secrets) = read(&[file], UTF_8, ToString::to_string, Dialect::Wrangler)
             .inspect_err(|error| app.out.warn(error))
         else {
             return Ok(());

@@ -1,31 +1,32 @@
 //! `orama secrets import`: sets the secrets of a dotenv file, such as Wrangler's `.dev.vars`.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use encoding_rs::Encoding;
-use orama_proto::SecretName;
 use orama_proto::api::SecretList;
-use orama_proto::limits::{MIB, SECRET_VALUE_MAX_BYTES};
 use serde_json::json;
-use zeroize::Zeroizing;
 
+use super::dotenv::{DEV_VARS, Dialect, read};
 use crate::App;
 use crate::error::{CliError, Result};
 use crate::function::wrangler::Config;
-use crate::output::Output;
-use crate::prompt::file_bytes;
-use crate::text::{DecodeError, into_text, with_encoding_hint};
+use crate::text::with_encoding_hint;
 
-const DEV_VARS: &str = ".dev.vars";
-const FILE_MAX_BYTES: usize = MIB;
 /// In a `.env` file, names with these prefixes usually hold an operator's credentials.
 const TOOL_PREFIXES: [&str; 2] = ["ORAMA_", "CLOUDFLARE_"];
+
+/// What happens to a secret that is set already. Its value cannot be compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Existing {
+    Fail,
+    Overwrite,
+    Skip,
+}
 
 pub async fn run(
     app: &mut App,
     file: Option<PathBuf>,
-    overwrite: bool,
+    on_existing: Existing,
     encoding: &'static Encoding,
 ) -> Result<()> {
     let target = app.target()?;
@@ -45,6 +46,13 @@ pub async fn run(
         Some(file) => vec![file],
         None => {
             let files = wranglers_files(Path::new(""), environment.as_deref(), config.is_some());
+            if let [file] = &files[..]
+                && !file.exists()
+            {
+                return Err(CliError::Usage(format!(
+                    "there is no {DEV_VARS} here; name the file to import"
+                )));
+            }
             if is_development {
                 files
             } else {
@@ -56,7 +64,7 @@ pub async fn run(
     let required = settings
         .map(|it| &it.secrets.required)
         .filter(|names| is_chosen_by_wrangler && !names.is_empty());
-    let secrets = read(&files, encoding, with_encoding_hint, &mut app.out)?;
+    let secrets = read(&files, encoding, with_encoding_hint, Dialect::Unknown)?;
     let client = app.client()?;
     let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;
     let mut imported = Vec::new();
@@ -75,16 +83,29 @@ pub async fn run(
         {
             "it configures a tool; name the file to import it"
         } else if from_dot_env && value.contains('$') {
-            "Wrangler would expand the $ in its value; name the file to import it as written"
-        } else if !overwrite && existing.secrets.contains(name) {
-            "it is set already (--overwrite replaces it)"
+            return Err(CliError::Failed(format!(
+                "Wrangler would expand the $ in {name}; nothing was imported. Name the file to import it as written"
+            )));
+        } else if on_existing == Existing::Skip && existing.secrets.contains(name) {
+            "it is set already"
         } else {
-            super::set(&client, name, value).await?;
             imported.push(name);
             continue;
         };
         app.out.warn(format_args!("skipped {name}: {reason}"));
         skipped.push(name);
+    }
+    let set_already = imported
+        .iter()
+        .filter(|name| existing.secrets.contains(name));
+    let set_already = Vec::from_iter(set_already.map(|name| name.as_str())).join(", ");
+    if on_existing == Existing::Fail && !set_already.is_empty() {
+        return Err(CliError::Failed(format!(
+            "set already: {set_already}; nothing was imported. Add --overwrite to replace them, or --skip-existing to keep them"
+        )));
+    }
+    for name in &imported {
+        super::set(&client, name, &secrets[*name]).await?;
     }
     let overridden = Vec::from_iter(imported.iter().filter(|name| is_variable(name)));
     let files = Vec::from_iter(files.iter().map(|file| file.display().to_string()));
@@ -150,152 +171,4 @@ pub(super) fn wranglers_files(
 
 fn is_dot_env(file: &Path) -> bool {
     file.to_string_lossy().starts_with(".env")
-}
-
-/// The secrets of the files, of which later ones take precedence.
-pub(super) fn read(
-    files: &[PathBuf],
-    encoding: &'static Encoding,
-    describe: fn(&DecodeError) -> String,
-    out: &mut Output,
-) -> Result<BTreeMap<String, Zeroizing<String>>> {
-    let mut secrets = BTreeMap::new();
-    for file in files {
-        let text = into_text(file_bytes(file, FILE_MAX_BYTES)?, encoding)
-            .map(Zeroizing::new)
-            .map_err(|error| CliError::in_file(file, describe(&error)))?;
-        let warn = |name: &str| {
-            out.warn(format_args!(
-                "{}: the value of {name} ends at a #; put it in quotes if the rest belongs to it",
-                file.display()
-            ))
-        };
-        let parsed = parse(&text, warn).map_err(|line| {
-            CliError::Failed(format!(
-                "{}:{line}: expected NAME=VALUE, with a valid name, closed quotes and at most {SECRET_VALUE_MAX_BYTES} bytes; \
-                 nothing was imported",
-                file.display()
-            ))
-        })?;
-        secrets.extend(
-            parsed
-                .into_iter()
-                .map(|(name, value)| (name.to_owned(), value)),
-        );
-    }
-    Ok(secrets)
-}
-
-/// Parses the dialect of npm's dotenv, which Wrangler uses. Rust's dotenv crates would expand a `$` in a secret. The
-/// error is only a line number, because the line may hold a secret. `on_cut` gets the names whose value
-/// touches a comment.
-fn parse(
-    text: &str,
-    mut on_cut: impl FnMut(&str),
-) -> Result<BTreeMap<&str, Zeroizing<String>>, usize> {
-    let mut secrets = BTreeMap::new();
-    let mut rest = text.trim_start();
-    while !rest.is_empty() {
-        if !rest.starts_with('#') {
-            let line = || text[..text.len() - rest.len()].split('\n').count();
-            let (name, value, after) = assignment(rest).ok_or_else(line)?;
-            let assigned = &rest[..rest.len() - after.len()];
-            if after.starts_with('#') && !assigned.ends_with([' ', '\t']) {
-                on_cut(name);
-            }
-            secrets.insert(name, value);
-            rest = after;
-        }
-        rest = rest
-            .trim_start_matches(|c| c != '\n' && c != '\r')
-            .trim_start();
-    }
-    Ok(secrets)
-}
-
-/// The name and value at the start of the text, and the text after them.
-fn assignment(text: &str) -> Option<(&str, Zeroizing<String>, &str)> {
-    fn before_comment(text: &str) -> &str {
-        text.split(['#', '\r', '\n'])
-            .next()
-            .unwrap_or_default()
-            .trim()
-    }
-    let (name, text) = text.trim_start_matches("export ").split_once(['=', ':'])?;
-    let name = name.trim();
-    let text = text.trim_start_matches([' ', '\t']);
-    let (value, rest) = match text.split_at_checked(1) {
-        Some((quote @ ("\"" | "'" | "`"), text)) => {
-            let mut ends = text.match_indices(quote).map(|(at, _)| at);
-            let end = ends.find(|at| before_comment(&text[at + 1..]).is_empty())?;
-            let value = &text[..end];
-            // A quote that is not closed must not swallow the assignments after it.
-            if value.contains('\n') && value.replace(&format!("\\{quote}"), "").contains(quote) {
-                return None;
-            }
-            (value, &text[end..])
-        }
-        _ => (
-            before_comment(text),
-            text.trim_start_matches(|c| !matches!(c, '#' | '\r' | '\n')),
-        ),
-    };
-    let mut value = Zeroizing::new(value.replace("\r\n", "\n"));
-    if text.starts_with('"') {
-        value = Zeroizing::new(value.replace("\\n", "\n").replace("\\r", "\r"));
-    }
-    let is_valid = SecretName::parse(name).is_ok() && value.len() <= SECRET_VALUE_MAX_BYTES;
-    is_valid.then_some((name, value, rest))
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn parse(text: &str) -> Result<BTreeMap<&str, Zeroizing<String>>, usize> {
-        super::parse(text, |_| {})
-    }
-
-    #[test]
-    fn a_value_that_a_comment_cuts_is_reported() {
-        let mut cut = String::new();
-        let text = "A=pa#ss\nB=x # why\nC='a#b'#c\nD=#fff\nE= # none\nF=1\n#G=2";
-        super::parse(text, |name| cut += name).unwrap();
-        assert_eq!(cut, "AD");
-    }
-
-    #[test]
-    fn values_follow_the_rules_of_dotenv() {
-        for (text, value) in [
-            ("# A=0\nexport A = two words # why", "two words"),
-            ("A=$HOME=x:y", "$HOME=x:y"),
-            ("A=1\rA=é", "é"),
-            ("A=\nB=1", ""),
-            (r##"A="#a\nb" # "c""##, "#a\nb"),
-            (r"A='a\nb'", r"a\nb"),
-            (r#"A="{"a":1}""#, r#"{"a":1}"#),
-            ("A=`a\r\nB=b`\r\n", "a\nB=b"),
-        ] {
-            assert_eq!(*parse(text).unwrap()["A"], value, "{text}");
-        }
-        let long = format!("B={}", "x".repeat(SECRET_VALUE_MAX_BYTES + 1));
-        for line in ["word", "a b=1", "B=\"open", "B='open", long.as_str()] {
-            assert_eq!(parse(&format!("A=1\n{line}\nC=\"3\"")).err(), Some(2));
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn quoted_values_are_read_back(
-            secrets in prop::collection::btree_map("[A-Z_]{1,5}", "[a-cé\"#$= \n]{0,12}", 0..6),
-            noise in "[Aé=:'\"#\\\\ \r\n]{0,20}",
-        ) {
-            let text = String::from_iter(secrets.iter().map(|(name, value)| format!("{name}='{value}' # x\n")));
-            let parsed = parse(&text).unwrap().into_iter().map(|(name, value)| (name.to_owned(), value.to_string()));
-            prop_assert_eq!(parsed.collect::<BTreeMap<_, _>>(), secrets);
-            prop_assert!(parse(&noise).err().is_none_or(|line| line <= noise.split('\n').count()));
-        }
-    }
 }

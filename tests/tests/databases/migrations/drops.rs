@@ -52,6 +52,9 @@ async fn a_migration_loses_no_rows_of_another_table() {
         "-- migrate:up\nDELETE FROM users; INSERT INTO users(id) VALUES(1), (2);\n-- migrate:down\n",
     );
     project.migrate().await;
+    // A folder has only one tool.
+    project.remove("13.sql");
+    project.remove("19.sql");
     project.import(&drizzle_0_31).await;
     assert_eq!(project.value(ORDERS).await, 2);
 
@@ -114,10 +117,6 @@ async fn a_line_that_cannot_be_obeyed_stops_all_pending_files() {
             "ALTER TABLE new_t RENAME TO t",
         ),
         ("PRAGMA recursive_triggers=ON;", "not allowed"),
-        (
-            "-- +goose Up\n-- +goose ENVSUB ON\nSELECT '${A}';",
-            "ENVSUB",
-        ),
     ] {
         project.write("2.sql", sql);
         project.rejects(words).await;
@@ -125,6 +124,8 @@ async fn a_line_that_cannot_be_obeyed_stops_all_pending_files() {
     project.write("2.sql", "");
     assert_eq!(project.migrate().await, "1.sql 2.sql");
     assert_eq!(project.value(ORDERS).await, 1);
+    project.write("3.sql", "-- +goose Up\n-- +goose ENVSUB ON\nSELECT '${A}';");
+    project.rejects("ENVSUB").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

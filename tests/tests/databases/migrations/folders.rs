@@ -118,7 +118,7 @@ async fn an_undo_file_stays_one_without_the_file_that_it_undoes() {
     project.clear();
     project.write("1_log_down.sql", UNDO);
     project.write("archive/up.sql", UNDO);
-    project.write("2_more.sql", &logs("b"));
+    project.write("2_more.sql", "CREATE TABLE more(name);");
     assert_eq!(project.migrate().await, "2_more.sql");
     project.write("rollback_2.sql", UNDO);
     project

@@ -35,6 +35,10 @@ impl Project {
         fs::rename(dir.join(from), dir.join(to)).unwrap();
     }
 
+    pub fn remove(&self, name: &str) {
+        fs::remove_file(self.orama.home().join("migrations").join(name)).unwrap();
+    }
+
     pub fn clear(&self) {
         fs::remove_dir_all(self.orama.home().join("migrations")).unwrap();
     }

@@ -168,7 +168,7 @@ async fn marking_one_file_does_not_make_the_other_recorded_ones_run() {
         "/up.sql",
     )
     .await;
-    diesel.orama.ok(&["db", "migrate", "--dry-run"]).await;
+    diesel.rejects("has no record of these migrations").await;
     diesel
         .orama
         .ok(&["db", "migrate", "--mark-applied", "1_raise"])

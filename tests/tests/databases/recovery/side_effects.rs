@@ -30,16 +30,21 @@ async fn preview_names_dropped_and_cascaded_tables() {
     let expected = json!({"dropped": ["memos", "search"], "cascaded": [], "missing": []});
     assert_eq!(preview.expect(200).json(), expected);
 
-    let restore = async |table| {
+    let restore = async |table, flags: &[&str]| {
         let args = ["db", "restore", "--at", &at, "--table", table, "--yes"];
-        orama.run(&args).await.expect_code(0).all()
+        orama.run(&[&args, flags].concat()).await
     };
-    let output = restore("users").await;
+    let output = restore("users", &[]).await.expect_code(1).all();
     assert!(
         output.contains("add --table items --table orders"),
         "{output}"
     );
-    let output = restore("memos").await;
+    let children = ["--table", "items", "--table", "orders"];
+    restore("users", &children).await.expect_code(0);
+    restore("users", &["--ignore-cascades"])
+        .await
+        .expect_code(0);
+    let output = restore("memos", &[]).await.expect_code(0).all();
     for words in [
         "this drops table memos",
         "then: table notes",

@@ -7,9 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_proto::sql::{SqlValue, quote_identifier};
 
+use super::dates;
 use super::numbers::{ParsedNumber, is_integer, is_number, with_decimal_point};
 use super::records::Cell;
 use super::thousands::{self, Thousands};
+use crate::args::DateOrder;
 
 /// The values that a column accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,12 +26,14 @@ enum Rule {
     Bytes,
     /// For untyped columns: a cell that looks like a number is a number, and any other cell is text.
     Untyped,
-    /// SQLite converts texts that look like numbers. Others, such as dates, stay text.
+    /// Dates, with or without a time, and numbers.
+    Time,
+    /// SQLite converts texts that look like numbers. Others stay text.
     Numeric,
 }
 
 /// Maps substrings of type names to rules. The first match wins. The first eight are SQLite's affinity rules.
-const BY_TYPE: [(&str, Rule); 11] = [
+const BY_TYPE: [(&str, Rule); 13] = [
     ("INT", Rule::Integer),
     ("CHAR", Rule::Text),
     ("CLOB", Rule::Text),
@@ -41,6 +45,8 @@ const BY_TYPE: [(&str, Rule); 11] = [
     ("BOOL", Rule::Boolean),
     ("DEC", Rule::Number),
     ("NUM", Rule::Number),
+    ("DATE", Rule::Time),
+    ("TIMESTAMP", Rule::Time),
 ];
 
 /// A column of the target table.
@@ -56,6 +62,7 @@ pub(super) struct Column {
     has_decimal_commas: bool,
     /// The decimal mark, if its numbers have thousands separators.
     grouped_decimal_mark: Option<char>,
+    date_order: Option<DateOrder>,
 }
 
 impl Column {
@@ -84,14 +91,32 @@ impl Column {
             keeps_empty_strings: accepts_strings && (keeps_empty_strings || not_null),
             has_decimal_commas,
             grouped_decimal_mark: None,
+            date_order: None,
         }
     }
 
     /// Enables thousands separators if the column's cells use them.
     pub(super) fn with_thousands(mut self, thousands: &Thousands) -> Self {
-        let is_numeric = matches!(self.rule, Rule::Integer | Rule::Number);
-        self.grouped_decimal_mark = thousands.mark(is_numeric);
+        self.grouped_decimal_mark =
+            thousands.mark(matches!(self.rule, Rule::Integer | Rule::Number));
         self
+    }
+
+    pub(super) fn with_date_order(self, date_order: Option<DateOrder>) -> Self {
+        Self { date_order, ..self }
+    }
+
+    pub(super) fn holds_times(&self) -> bool {
+        self.rule == Rule::Time
+    }
+
+    /// Whether the mark in a cell such as `1.200` would be taken for a decimal mark.
+    pub(super) fn reads_as_decimal(&self, text: &str) -> bool {
+        matches!(
+            self.rule,
+            Rule::Integer | Rule::Number | Rule::Untyped | Rule::Numeric
+        ) && self.grouped_decimal_mark.is_none()
+            && is_number(&with_decimal_point(text, self.has_decimal_commas))
     }
 
     /// Name and type for CREATE TABLE.
@@ -128,7 +153,7 @@ impl Column {
             Rule::Integer if is_integer(number) => as_number(),
             Rule::Integer => Err("a whole number"),
             Rule::Number if is_number(number) => as_number(),
-            Rule::Number => Err("a number with a point and without leading zeros"),
+            Rule::Number => Err("a plain number, without a unit or leading zeros"),
             Rule::Boolean => match number.to_ascii_lowercase().as_str() {
                 "1" | "true" => Ok(SqlValue::Integer(1)),
                 "0" | "false" => Ok(SqlValue::Integer(0)),
@@ -143,9 +168,11 @@ impl Column {
                 ParsedNumber::Real(real) => SqlValue::Real(real),
                 ParsedNumber::Text => SqlValue::Text(text.to_owned()),
             }),
-            Rule::Numeric => {
+            Rule::Time | Rule::Numeric => {
                 let parses_as_float = number.parse::<f64>().is_ok_and(f64::is_finite);
-                if !parses_as_float {
+                if !parses_as_float && self.rule == Rule::Time {
+                    dates::converted(text.trim(), self.date_order).map(SqlValue::Text)
+                } else if !parses_as_float {
                     as_text()
                 } else if ParsedNumber::parse(number) == ParsedNumber::Text {
                     Err("stored unchanged by this type (use TEXT)")

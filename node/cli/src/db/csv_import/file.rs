@@ -8,8 +8,10 @@ use orama_proto::sql::SqlValue;
 use super::columns::Column;
 use super::inference::{CellSummary, Outlier};
 use super::records::{Cell, Record, Records, Unclosed, blank_out_lines, separator};
-use crate::args::ColumnType;
+use crate::args::{ColumnType, DateOrder, Times};
+use crate::csv_cell::unescaped;
 use crate::db::csv::needs_quotes;
+use crate::db::go_times;
 use crate::text::{DecodeError, into_text, with_encoding_hint};
 
 /// The size limit of a row: the transaction limit, minus room for the SQL and the per-value overhead.
@@ -28,6 +30,8 @@ pub(super) enum CsvError {
     NotText(DecodeError),
     #[error("it is a workbook; save it as CSV")]
     Workbook,
+    #[error("it is JSON, which is not supported; convert it to CSV or SQL")]
+    Json,
     #[error("it has no header; the first line must name the columns")]
     Empty,
     #[error("line {0}: a quoted cell has no closing quote")]
@@ -64,6 +68,19 @@ pub(super) enum CsvError {
     MaybeTitle(Box<CsvError>),
     #[error("--types names column {name:?}, which line {line} does not have")]
     NoColumn { line: usize, name: String },
+    #[error(
+        "line {line}: {cell:?} in column {name:?} may have a thousands separator or a decimal mark; name the file's \
+         decimal mark with --decimal-mark point or --decimal-mark comma"
+    )]
+    AmbiguousNumber {
+        line: usize,
+        cell: String,
+        name: String,
+    },
+    #[error("line {0}: {1:?} does not fit --decimal-mark")]
+    OtherMark(usize, String),
+    #[error("line {0}: {1}")]
+    GoTime(usize, String),
     #[error("line {line}: {cell:?} is not {expected}, as column {name:?} requires ({declared})")]
     Cell {
         line: usize,
@@ -109,6 +126,11 @@ pub(super) struct CsvOptions {
     pub(super) from: usize,
     /// How many lines above the header are ignored.
     pub(super) skip_lines: usize,
+    pub(super) decimal_mark: Option<char>,
+    pub(super) date_order: Option<DateOrder>,
+    /// Whether the `'` before a formula is data.
+    pub(super) verbatim: bool,
+    pub(super) times: Option<Times>,
 }
 
 /// A CSV file whose rows all match its header.
@@ -149,6 +171,9 @@ impl CsvFile {
         let encoding = options.encoding.unwrap_or(UTF_8);
         let mut text = into_text(bytes, encoding).map_err(CsvError::NotText)?;
         blank_out_lines(&mut text, options.skip_lines);
+        if is_json(&text) {
+            return Err(CsvError::Json);
+        }
         let separator = options.separator.unwrap_or_else(|| separator(&text));
         let mut csv_file = Self {
             options,
@@ -160,7 +185,9 @@ impl CsvFile {
         for record in Records::new(&text, separator) {
             let record = record?;
             let is_needlessly_quoted = |cell: &Cell| {
-                let needed = needs_quotes(&cell.text) || cell.text.contains(separator);
+                let needed = needs_quotes(&cell.text)
+                    || cell.text.contains(separator)
+                    || unescaped(&cell.text).is_some();
                 cell.quoted && !needed
             };
             csv_file.keeps_empty_strings &= !record.cells.iter().any(is_needlessly_quoted);
@@ -193,7 +220,12 @@ impl CsvFile {
         let names: Vec<String> = record
             .cells
             .iter()
-            .map(|cell| cell.text.trim().to_owned())
+            .map(|cell| {
+                self.formula_in(cell)
+                    .unwrap_or(&cell.text)
+                    .trim()
+                    .to_owned()
+            })
             .collect();
         for (index, name) in names.iter().enumerate() {
             let before = names.get(..index).unwrap_or_default();
@@ -209,7 +241,8 @@ impl CsvFile {
         }
         self.header_line = record.line;
         self.padded = record.padded;
-        self.stats = vec![CellSummary::default(); names.len()];
+        self.stats =
+            vec![CellSummary::new(self.options.decimal_mark, self.options.date_order); names.len()];
         self.names = names;
         Ok(())
     }
@@ -220,13 +253,28 @@ impl CsvFile {
         record.line < self.options.from || (record.is_blank() && self.names.len() > 1)
     }
 
-    /// Removes the padding of unquoted cells, and empties those that mean NULL.
+    /// The text of a cell that an export has kept from running as a formula.
+    fn formula_in<'a>(&self, cell: &'a Cell) -> Option<&'a str> {
+        unescaped(&cell.text).filter(|_| !self.options.verbatim)
+    }
+
+    /// Removes the padding of unquoted cells and the `'` before formulas, converts times, and empties the cells that mean NULL.
     fn cleaned(&self, mut record: Record) -> Record {
         for cell in record.cells.iter_mut().filter(|cell| !cell.quoted) {
             if self.options.null.as_deref() == Some(cell.text.trim()) {
                 cell.text.clear();
             } else if self.padded {
                 cell.text = cell.text.trim_matches(' ').to_owned();
+            }
+        }
+        for cell in &mut record.cells {
+            if self.formula_in(cell).is_some() {
+                cell.text.remove(0);
+            }
+            if self.options.times == Some(Times::Convert)
+                && let Some(time) = go_times::converted(&cell.text)
+            {
+                cell.text = time;
             }
         }
         record
@@ -252,6 +300,10 @@ impl CsvFile {
         if bytes > ROW_MAX_BYTES {
             return Err(CsvError::RowTooLarge { line, bytes });
         }
+        let allows_comma = match self.options.decimal_mark {
+            Some(mark) => mark == ',',
+            None => self.separator == DECIMAL_COMMA_SEPARATOR,
+        };
         for (index, ((cell, name), stats)) in
             (record.cells.iter().zip(&self.names).zip(&mut self.stats)).enumerate()
         {
@@ -263,7 +315,10 @@ impl CsvFile {
                     header_line,
                 });
             }
-            stats.cell(line, cell, self.separator == DECIMAL_COMMA_SEPARATOR);
+            if self.options.times.is_none() && go_times::converted(&cell.text).is_some() {
+                return Err(CsvError::GoTime(line, go_times::objection(&cell.text)));
+            }
+            stats.cell(line, cell, allows_comma);
             if !cell.quoted && cell.text.starts_with(' ') {
                 self.leading_space.get_or_insert(line);
             }
@@ -299,26 +354,42 @@ impl CsvFile {
                     let commas = stats.has_commas();
                     Column::with_type(name, declared, false, self.keeps_empty_strings, commas)
                         .with_thousands(&stats.thousands)
+                        .with_date_order(stats.dates.order())
                 }
                 None => stats.column(name, self.keeps_empty_strings),
             }
         };
         let named = columns.filter(|(name, _)| !name.is_empty());
         let columns: Vec<Column> = named.map(column).collect();
+        self.check_decimals(&columns)?;
         if !types.is_empty() {
             self.check(&columns)?;
         }
         Ok(columns)
     }
 
-    /// The first cell of each column that is read as a decimal number, although it may have a thousands separator.
-    pub(super) fn ambiguous_decimals(&self) -> impl Iterator<Item = (&str, Outlier)> {
-        let columns = self.names.iter().zip(&self.stats);
-        // Only semicolon-separated files are ambiguous. In other files, a point is the decimal mark.
-        let columns = columns
-            .filter(|(_, stats)| self.separator == DECIMAL_COMMA_SEPARATOR && !stats.is_grouped());
-        let cells = columns.filter_map(|(name, stats)| Some((name.as_str(), stats.outlier()?)));
-        cells.filter(|(_, cell)| cell.is_ambiguous)
+    /// Rejects a column whose cells would be read as decimals, although they may have thousands separators.
+    fn check_decimals(&self, columns: &[Column]) -> Result<(), CsvError> {
+        let named = self.names.iter().zip(&self.stats);
+        let stats = named.filter(|(name, _)| !name.is_empty()).map(|(_, it)| it);
+        for (column, stats) in columns.iter().zip(stats) {
+            let is_misread = |(_, cell): &&(usize, String)| {
+                cell.contains(['.', ',']) && column.reads_as_decimal(cell)
+            };
+            if let Some((line, cell)) = stats.thousands.contradicting_cell().filter(is_misread) {
+                return Err(CsvError::OtherMark(*line, cell.clone()));
+            }
+            // Exports of databases are separated by commas, and have a decimal point.
+            let ambiguous = stats.thousands.ambiguous_cell(self.separator == ',');
+            if let Some((line, cell)) = ambiguous.filter(|(_, it)| column.reads_as_decimal(it)) {
+                return Err(CsvError::AmbiguousNumber {
+                    line: *line,
+                    cell: cell.clone(),
+                    name: column.name.clone(),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// The mostly numeric columns, each with its first non-numeric cell.
@@ -352,7 +423,9 @@ impl CsvFile {
             let commas = stats.has_commas();
             let column =
                 Column::with_type(name, declared, not_null, self.keeps_empty_strings, commas);
-            Ok(column.with_thousands(&stats.thousands))
+            Ok(column
+                .with_thousands(&stats.thousands)
+                .with_date_order(stats.dates.order()))
         };
         let named = self
             .names
@@ -360,6 +433,7 @@ impl CsvFile {
             .zip(&self.stats)
             .filter(|(name, _)| !name.is_empty());
         let columns: Vec<Column> = named.map(column).collect::<Result<_, _>>()?;
+        self.check_decimals(&columns)?;
         self.check(&columns)?;
         Ok(columns)
     }
@@ -392,4 +466,13 @@ impl CsvFile {
                 Ok((record.line, values?))
             })
     }
+}
+
+/// Whether the text begins like a JSON object or a list of records, and unlike a header such as `[id],[name]`.
+fn is_json(text: &str) -> bool {
+    let mut start = text.chars().filter(|character| !character.is_whitespace());
+    matches!(
+        (start.next(), start.next()),
+        (Some('{'), Some('"')) | (Some('['), Some('{' | '[' | '"'))
+    )
 }

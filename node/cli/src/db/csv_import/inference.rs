@@ -1,9 +1,11 @@
 //! Infers the type of a CSV column from all its cells.
 
 use super::columns::Column;
+use super::dates::Dates;
 use super::numbers::{ParsedNumber, with_decimal_point};
 use super::records::Cell;
 use super::thousands::Thousands;
+use crate::args::DateOrder;
 
 /// Integers up to this are exact as a REAL.
 const EXACT_REAL_MAX: u64 = 1 << 53;
@@ -37,11 +39,21 @@ pub(super) struct CellSummary {
     /// Whether there was an empty text in quotes.
     has_quoted_empty: bool,
     pub(super) thousands: Thousands,
+    pub(super) dates: Dates,
 }
 
 impl CellSummary {
+    pub(super) fn new(decimal_mark: Option<char>, date_order: Option<DateOrder>) -> Self {
+        Self {
+            thousands: Thousands::new(decimal_mark),
+            dates: Dates::new(date_order),
+            ..Self::default()
+        }
+    }
+
     /// Adds a cell. `allows_comma` allows a decimal comma.
     pub(super) fn cell(&mut self, line: usize, cell: &Cell, allows_comma: bool) {
+        self.dates.cell(cell.text.trim());
         if cell.text.is_empty() {
             self.has_quoted_empty |= cell.quoted;
             return;
@@ -94,7 +106,7 @@ impl CellSummary {
     }
 
     /// Whether its numbers are read with thousands separators.
-    pub(super) fn is_grouped(&self) -> bool {
+    fn is_grouped(&self) -> bool {
         self.thousands.mark(false).is_some()
     }
 

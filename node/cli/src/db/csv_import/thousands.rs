@@ -39,11 +39,29 @@ struct Interpretation {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Thousands([Interpretation; 2]);
+pub(super) struct Thousands {
+    interpretations: [Interpretation; 2],
+    /// The decimal mark that the user has named.
+    given_mark: Option<char>,
+    /// Whether a cell has only digits, and whether one ends in a zero after a mark.
+    has_bare_integer: bool,
+    has_trailing_zero: bool,
+}
 
 impl Thousands {
+    pub(super) fn new(given_mark: Option<char>) -> Self {
+        Self {
+            given_mark,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn cell(&mut self, line: usize, text: &str, excerpt: impl Fn() -> String) {
-        for (interpretation, mark) in self.0.iter_mut().zip(MARKS) {
+        match text.rsplit_once(MARKS) {
+            Some((_, decimals)) => self.has_trailing_zero |= decimals.ends_with('0'),
+            None => self.has_bare_integer = true,
+        }
+        for (interpretation, mark) in self.interpretations.iter_mut().zip(MARKS) {
             match plain(text, mark) {
                 Some(number) if number.len() == text.len() => {}
                 Some(_) => {
@@ -68,17 +86,40 @@ impl Thousands {
     /// The decimal mark, if the column clearly uses thousands separators. `is_numeric` means that the column is
     /// declared with a numeric type.
     pub(super) fn mark(&self, is_numeric: bool) -> Option<char> {
-        let fits = |candidate: &Interpretation| {
-            candidate.failures == 0
-                && (candidate.is_certain || is_numeric && candidate.has_several_separators)
+        let is_grouped = |candidate: &Interpretation, mark| match self.given_mark {
+            Some(given) => given == mark && candidate.first_grouped.is_some(),
+            None => candidate.is_certain || is_numeric && candidate.has_several_separators,
         };
-        let mut interpretations = self.0.iter().zip(MARKS);
-        interpretations.find_map(|(candidate, mark)| fits(candidate).then_some(mark))
+        let mut interpretations = self.interpretations.iter().zip(MARKS);
+        let found = interpretations.find(|(it, mark)| it.failures == 0 && is_grouped(it, *mark));
+        found.map(|(_, mark)| mark)
+    }
+
+    /// The first cell that does not fit the decimal mark that the user has named.
+    pub(super) fn contradicting_cell(&self) -> Option<&(usize, String)> {
+        let mut interpretations = self.interpretations.iter().zip(MARKS);
+        let (given, _) = interpretations.find(|(_, mark)| self.given_mark == Some(*mark))?;
+        given.first_failure.as_ref()
+    }
+
+    /// The first cell with a separator and the decimal mark, if all cells can be read in that way.
+    fn grouped(&self) -> Option<(&(usize, String), char)> {
+        let interpretations = self.interpretations.iter().zip(MARKS);
+        let mut fitting = interpretations.filter(|(candidate, _)| candidate.failures == 0);
+        fitting.find_map(|(candidate, mark)| Some((candidate.first_grouped.as_ref()?, mark)))
+    }
+
+    /// A cell such as `1.200`, if no other cell shows what its mark is. With `prefers_decimals`, it must also look unlike a
+    /// program's decimals, which have either a fixed length or no trailing zeros.
+    pub(super) fn ambiguous_cell(&self, prefers_decimals: bool) -> Option<&(usize, String)> {
+        let is_open = !prefers_decimals || self.has_bare_integer && self.has_trailing_zero;
+        let (cell, _) = self.grouped()?;
+        (is_open && self.given_mark.is_none()).then_some(cell)
     }
 
     /// The cell that prevents parsing the column as grouped numbers, and whether it is merely ambiguous.
     pub(super) fn obstacle(&self, failures_max: usize) -> Option<(&(usize, String), bool)> {
-        let interpretations = self.0.iter().filter(|candidate| {
+        let interpretations = self.interpretations.iter().filter(|candidate| {
             candidate.first_grouped.is_some() && candidate.failures <= failures_max
         });
         let best = interpretations.min_by_key(|candidate| candidate.failures)?;

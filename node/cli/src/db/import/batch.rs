@@ -217,6 +217,7 @@ impl Batch {
             let options = serde_json::json!({
                 "allow_data_loss": migration.allows_data_loss,
                 "allow_trigger_loss": migration.allows_trigger_loss,
+                "reject_cascades": migration.rejects_cascades,
             });
             body += &format!(",\"migration\":{options}");
         }

@@ -27,8 +27,9 @@ const TOO_LARGE_ADVICE: &str =
 pub(super) async fn run(
     app: &mut App,
     client: &Client,
-    source: Source,
+    source: (Source, Reading),
     statements: usize,
+    rebuilds: &[SqlOp],
     interrupt: &mut Interrupt,
 ) -> Result<usize> {
     let random = getrandom::u32()
@@ -38,7 +39,8 @@ pub(super) async fn run(
     let loaded = load(app, client, source, &table, statements, interrupt).await;
     let transactions = loaded.as_ref().map_or(0, |(_, sent)| sent + 1);
     let result = match loaded {
-        Ok((swap, _)) => {
+        Ok((mut swap, _)) => {
+            rebuilds.iter().for_each(|op| swap.push_op(op));
             stage
                 .commit(swap.send_with_counters(client, Counters::Keep))
                 .await
@@ -77,14 +79,14 @@ pub(super) async fn run(
 async fn load(
     app: &mut App,
     client: &Client,
-    source: Source,
+    (source, reading): (Source, Reading),
     stage: &str,
     statements: usize,
     interrupt: &mut Interrupt,
 ) -> Result<(Batch, usize)> {
     let (sender, mut batches) = mpsc::channel(READ_AHEAD);
     let stage = stage.to_owned();
-    let reader_task = tokio::task::spawn_blocking(move || split(&source, &stage, &sender));
+    let reader_task = tokio::task::spawn_blocking(move || split(&source, reading, &stage, &sender));
     let mut progress = Progress::begin(app, "statements", statements);
     let mut transactions = 0;
     loop {
@@ -107,7 +109,12 @@ async fn load(
 
 /// Sends the rows of a dump to the staging table. Returns the dump's other statements as one transaction, which copies
 /// the staged rows where the dump inserted them.
-fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<Batch, ReadError> {
+fn split(
+    source: &Source,
+    reading: Reading,
+    stage: &str,
+    sender: &mpsc::Sender<Batch>,
+) -> Result<Batch, ReadError> {
     let mut keys = ForeignKeys::default();
     // Turn foreign keys off, so that dropping the live table does not cascade to other tables.
     keys.apply_pragma(KeyPragma::Enforce(false));
@@ -121,7 +128,7 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
     let staged_chunks = format!("{stage}_pieces");
     let mut chunk_table_name = None::<String>;
     let mut has_rows = false;
-    source.each(Reading::Import, |part| {
+    source.each(reading, |part| {
         let FilePart::Statement(position, mut op) = part else {
             return Ok(());
         };

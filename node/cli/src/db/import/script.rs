@@ -4,7 +4,8 @@ use orama_proto::sql::{OpKind, SqlOp};
 use orama_sql::KeyPragma;
 
 use super::batch::{Batch, ForeignKeys, KEYS_DEFERRED, KEYS_ON, StatementPosition, encoded};
-use super::source::{FilePart, ReadError, Reading, Source, encode_checked};
+use super::operation::encode_checked;
+use super::source::{FilePart, ReadError, Reading, Source};
 
 pub(in crate::db) const TOO_LARGE: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
     `orama db import`";
@@ -13,7 +14,6 @@ pub(in crate::db) const TOO_LARGE: &str = "the migration exceeds the size of one
 pub(in crate::db) struct Step {
     pub(in crate::db) position: StatementPosition,
     pub(in crate::db) op: SqlOp,
-    pub(in crate::db) has_keys_off: bool,
 }
 
 /// The statements of a migration, with each PRAGMA about foreign keys where it stands.
@@ -22,6 +22,8 @@ pub(in crate::db) struct Script {
     pub(in crate::db) steps: Vec<Step>,
     /// The lines of statements that only tune SQLite, and are left out.
     pub(in crate::db) tuning_lines: Vec<usize>,
+    /// Whether it begins by turning foreign keys on or off.
+    pub(in crate::db) sets_foreign_keys: bool,
 }
 
 impl Script {
@@ -39,6 +41,8 @@ impl Script {
             match part {
                 FilePart::Tuning(line) => script.tuning_lines.push(line),
                 FilePart::ForeignKeys(pragma) => {
+                    script.sets_foreign_keys |=
+                        script.steps.is_empty() && matches!(pragma, KeyPragma::Enforce(_));
                     let before = keys;
                     keys.apply_pragma(pragma);
                     pragmas.extend(pragma_op(pragma).filter(|_| keys != before));
@@ -50,11 +54,7 @@ impl Script {
                             return Err(ReadError::Rejected(position, TOO_LARGE.into()));
                         }
                         batch.push(&json, bytes, position);
-                        script.steps.push(Step {
-                            position,
-                            op,
-                            has_keys_off: keys.off,
-                        });
+                        script.steps.push(Step { position, op });
                     }
                 }
             }

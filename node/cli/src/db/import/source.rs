@@ -5,22 +5,19 @@ use std::io::Read;
 use std::path::Path;
 
 use encoding_rs::Encoding;
-use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
-use orama_proto::sql::{OpKind, SqlOp, SqlValue, is_optimize_pragma, quote_identifier};
-use orama_sql::{
-    Dump, DumpError, KeyPragma, SqlSpan, builds_index, is_search_table, pragma_rejection,
-    sql_statements, with_arguments,
-};
+use orama_proto::sql::{SqlOp, SqlValue, quote_identifier};
+use orama_sql::{Dump, DumpError, KeyPragma, SqlSpan, builds_index, sql_statements};
 use tokio::sync::mpsc;
 
-use super::batch::{BATCH_MAX_JSON_BYTES, Batch, ForeignKeys, StatementPosition, encoded};
+use super::batch::{Batch, ForeignKeys, StatementPosition};
 use super::control::{self, Control};
 use super::key_checks::{KeyChecks, Survey};
+use super::operation::{bounded_op, encode_checked, import_op};
 use super::shell_dump::{
     is_dump_with_virtual_tables, reset_dumped_counters, resets_counters, starts_with_words,
-    writes_schema,
 };
-use crate::db::{line_ends, markers};
+use crate::args::Times;
+use crate::db::{go_times, line_ends, markers};
 use crate::error::{CliError, Result};
 use crate::prompt::file_bytes;
 use crate::text::{into_text, with_encoding_hint};
@@ -31,21 +28,8 @@ pub(in crate::db) const SQL_FILE_MAX_BYTES: usize = 1 << 30;
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The beginning of dumps by the sqlite3 shell.
 const DUMP_PREFIX: &str = "PRAGMA foreign_keys=OFF;";
-/// Statements that cannot be in a transaction, by their first word.
-const UNSUPPORTED: [&str; 6] = [
-    "attach",
-    "detach",
-    "vacuum",
-    "savepoint",
-    "release",
-    "rollback",
-];
-
 const DOWN_PART: &str =
     "it is a migration with a down part, which an import would run too: use `orama db migrate`";
-
-const SCHEMA_WRITE: &str = "only a complete dump of the sqlite3 shell, up to its COMMIT, may write the schema table: \
-    import the database file instead";
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,6 +85,8 @@ pub(super) struct FileSummary {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
     Import,
+    /// An import with `--times convert`.
+    ConvertingImport,
     Migration {
         /// Whether the file's tool has foreign keys off by default.
         assumes_keys_off: bool,
@@ -216,7 +202,7 @@ impl Source {
     ///
     /// # Errors
     /// When something in the file cannot be imported.
-    pub(super) fn check(&self) -> Result<FileSummary, ReadError> {
+    pub(super) fn check(&self, times: Option<Times>) -> Result<FileSummary, ReadError> {
         let mut statements = 0;
         let mut survey = match self {
             Self::Sql(text) => Survey::of_text(text),
@@ -226,6 +212,11 @@ impl Source {
             match part {
                 FilePart::Statement(position, op) => {
                     statements = position.number;
+                    if times.is_none()
+                        && let Some(time) = go_times::first_in(&op)
+                    {
+                        return Err(ReadError::Rejected(position, go_times::objection(time)));
+                    }
                     survey.statement(&op.sql, encode_checked(position, &op)?.0.len());
                 }
                 FilePart::ForeignKeys(pragma) => survey.pragma(pragma),
@@ -248,6 +239,7 @@ impl Source {
     /// When the file cannot be read, or the receiver has ended.
     pub(super) fn read(
         &self,
+        reading: Reading,
         from: usize,
         key_checks: KeyChecks,
         sender: &mpsc::Sender<Batch>,
@@ -262,7 +254,7 @@ impl Source {
                 .blocking_send(std::mem::replace(batch, Batch::new(keys)))
                 .map_err(|_| ReadError::Closed)
         };
-        self.each(Reading::Import, |part| {
+        self.each(reading, |part| {
             let (position, op) = match part {
                 FilePart::Statement(position, _) if position.number < from => return Ok(()),
                 FilePart::Statement(position, op) => (position, op),
@@ -307,8 +299,11 @@ impl Source {
         let mut numbered = |line: Option<usize>, op: Result<SqlOp, String>| {
             number += 1;
             let position = StatementPosition { number, line };
-            op.map(|op| FilePart::Statement(position, op))
-                .map_err(|reason| ReadError::Rejected(position, reason))
+            let mut op = op.map_err(|reason| ReadError::Rejected(position, reason))?;
+            if reading == Reading::ConvertingImport {
+                go_times::convert(&mut op);
+            }
+            Ok::<_, ReadError>(FilePart::Statement(position, op))
         };
         match self {
             Self::Sql(text) => {
@@ -388,109 +383,4 @@ impl Source {
 
 fn is_finite(value: &SqlValue) -> bool {
     !matches!(value, SqlValue::Real(real) if !real.is_finite())
-}
-
-/// A statement as JSON with its size, if it fits into one transaction.
-pub(super) fn encode_checked(
-    position: StatementPosition,
-    op: &SqlOp,
-) -> Result<(String, usize), ReadError> {
-    let (json, bytes) = encoded(op);
-    let subject = match table_of(&op.sql) {
-        Some(table) => format!("the row of table {table}"),
-        None => "the statement".to_owned(),
-    };
-    let reason = if op.sql.len() > SQL_STATEMENT_MAX_BYTES {
-        too_long(op.sql.len(), SQL_STATEMENT_MAX_BYTES)
-    } else if bytes > SQL_REQUEST_MAX_BYTES {
-        too_long(bytes, SQL_REQUEST_MAX_BYTES)
-    } else if json.len() > BATCH_MAX_JSON_BYTES {
-        let reason = too_long(json.len(), BATCH_MAX_JSON_BYTES);
-        format!("control characters, and as JSON {reason}")
-    } else if op.args.len() > SQL_PARAMETERS_MAX {
-        let args = op.args.len();
-        format!("{args} values, the limit is {SQL_PARAMETERS_MAX}")
-    } else {
-        return Ok((json, bytes));
-    };
-    let message = format!("{subject} has {reason}");
-    Err(ReadError::Rejected(position, message))
-}
-
-fn too_long(bytes: usize, limit: usize) -> String {
-    format!("{bytes} bytes, the limit is {limit}")
-}
-
-/// Converts a statement of an SQL file, or says why it cannot be imported.
-fn import_op(parsed: &SqlSpan<'_>) -> Result<SqlOp, String> {
-    if parsed.sql.starts_with('.') {
-        return Err("commands of the sqlite3 shell are not SQL".into());
-    }
-    let first = parsed.words(1).next().unwrap_or_default();
-    if UNSUPPORTED
-        .iter()
-        .any(|word| word.eq_ignore_ascii_case(first))
-    {
-        return Err(format!(
-            "{} cannot be imported: an import has its own transactions, in one database",
-            first.to_ascii_uppercase()
-        ));
-    }
-    if starts_with_words(parsed, &["create", "virtual", "table"], 3) && !is_search_table(parsed.sql)
-    {
-        return Err("virtual tables other than fts5 and fts5vocab are not supported".into());
-    }
-    if writes_schema(parsed) {
-        return Err(SCHEMA_WRITE.into());
-    }
-    match pragma_rejection(parsed.sql) {
-        Some(reason) if !is_optimize_pragma(parsed.sql) => Err(reason),
-        _ => bounded_op(parsed.sql),
-    }
-}
-
-/// Builds an operation. If the statement is too long, its long values become arguments.
-fn bounded_op(sql: &str) -> Result<SqlOp, String> {
-    let (sql, args) = if sql.len() <= SQL_STATEMENT_MAX_BYTES {
-        (sql.to_owned(), Vec::new())
-    } else {
-        with_arguments(sql, SQL_STATEMENT_MAX_BYTES, SQL_PARAMETERS_MAX).ok_or_else(|| {
-            let reason = too_long(sql.len(), SQL_STATEMENT_MAX_BYTES);
-            match table_of(sql) {
-                Some(table) => format!(
-                    "the INSERT into table {table} has {reason}, even without its long values; split it into several \
-                     statements"
-                ),
-                None => format!("the statement has {reason}"),
-            }
-        })?
-    };
-    Ok(SqlOp {
-        kind: OpKind::Exec,
-        sql,
-        args,
-    })
-}
-
-/// The table of an INSERT, as it is written.
-fn table_of(sql: &str) -> Option<&str> {
-    /// Longest name of a table in messages.
-    const NAME_MAX: usize = 200;
-    let parsed = sql_statements(sql).next()?;
-    let mut words = parsed.words(4);
-    let first = words.next()?;
-    if !first.eq_ignore_ascii_case("insert") && !first.eq_ignore_ascii_case("replace") {
-        return None;
-    }
-    // INSERT [OR conflict-action] INTO
-    let into = words.find(|word| word.eq_ignore_ascii_case("into"))?;
-    let at = (into.as_ptr() as usize).checked_sub(parsed.sql.as_ptr() as usize)? + into.len();
-    let rest = parsed.sql.get(at..)?.trim_start();
-    let quote = rest.chars().next()?;
-    let end = match quote {
-        '"' | '`' | '\'' => rest.get(1..)?.find(quote)? + 2,
-        '[' => rest.find(']')? + 1,
-        _ => rest.find(|c: char| c.is_whitespace() || c == '(')?,
-    };
-    rest.get(..end.min(NAME_MAX))
 }

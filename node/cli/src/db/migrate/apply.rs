@@ -1,5 +1,6 @@
 //! Sends one migration as a transaction that also records it, and finds out whether that was committed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use orama_proto::limits::SQL_INDEX_MAX_SECS;
@@ -8,19 +9,25 @@ use orama_sql::SqlErrorKind;
 use tokio::time::{Instant, sleep};
 
 use super::database::{self, CREATE_TABLE, op};
+use super::names::unpadded;
 use crate::App;
 use crate::client::Client;
 use crate::db::import::{Batch, ForeignKeys, Script};
 use crate::db::{Statement, exec};
 use crate::error::{CliError, Result};
 
-const RECORD: &str = "INSERT INTO orama_migrations(name, digest) VALUES(?, ?)";
+/// This fails if a concurrent run has applied the file, also under another name. ?3 lists the names that are no such name.
+const RECORD: &str = "INSERT INTO orama_migrations(name, digest) VALUES(?1, CASE WHEN NOT EXISTS \
+    (SELECT 1 FROM orama_migrations WHERE (digest = ?2 OR ltrim(name, '0') = ltrim(?1, '0')) \
+    AND name NOT IN (SELECT value FROM json_each(?3))) THEN ?2 END)";
 /// How long to wait behind a migration whose response was lost.
 const PATIENCE: Duration = Duration::from_secs(5 * SQL_INDEX_MAX_SECS);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 const KEYS_OFF_ADVICE: &str = "if the file rebuilds a table, or was written for a connection without foreign keys, begin \
     it with `PRAGMA foreign_keys=OFF;`";
+const CASCADE_ADVICE: &str = "the file does not show whether its tool has foreign keys on. Begin it with \
+    `PRAGMA foreign_keys=OFF;` to keep those rows, or with `PRAGMA foreign_keys=ON;` to accept the change";
 const DEPENDENT_ADVICE: &str = "if the file rebuilds a table that this view or trigger uses, drop that before the \
     rebuild, and create it again afterwards";
 const TRIGGERS_ADVICE: &str = "to remove a trigger, add DROP TRIGGER to the file, or pass --allow-trigger-loss. To keep \
@@ -31,6 +38,8 @@ pub(super) struct Pending {
     pub(super) name: String,
     pub(super) digest: String,
     pub(super) script: Script,
+    /// Whether neither the file nor its tool says if foreign keys are on.
+    pub(super) has_unknown_keys: bool,
 }
 
 /// Applies a migration, unless a concurrent run does.
@@ -39,8 +48,13 @@ pub(super) async fn apply(
     client: &Client,
     migration: &Pending,
     checks: SchemaChecks,
+    known_names: &BTreeSet<String>,
 ) -> Result<()> {
-    let Err(error) = migration.transaction().send_checked(client, checks).await else {
+    let Err(error) = migration
+        .transaction(known_names)
+        .send_checked(client, checks)
+        .await
+    else {
         return Ok(());
     };
     let name = &migration.name;
@@ -51,9 +65,17 @@ pub(super) async fn apply(
         ));
     }
     let is_settled = has_failed || wait_behind_writes(client).await;
-    let recorded = database::applied_digests(client)
-        .await
-        .map(|mut digests| digests.remove(name));
+    let recorded = database::applied_digests(client).await.map(|digests| {
+        let is_same_file = |(other, digest): &(String, String)| {
+            other == name
+                || !known_names.contains(other)
+                    && (*digest == migration.digest || unpadded(other) == unpadded(name))
+        };
+        digests
+            .into_iter()
+            .find(is_same_file)
+            .map(|(_, digest)| digest)
+    });
     let outcome = match recorded {
         Ok(Some(digest)) if digest == migration.digest => return Ok(()),
         Ok(Some(_)) => format!("another run has applied a different {name}"),
@@ -96,6 +118,8 @@ fn explain(error: CliError, migration: &Pending) -> CliError {
         failure.advice = Some(format!(
             "{KEYS_OFF_ADVICE}; to accept the loss, add --allow-data-loss"
         ));
+    } else if failure.sql_kind() == Some(SqlErrorKind::Cascade) {
+        failure.advice = Some(CASCADE_ADVICE.to_owned());
     } else if failure.sql_kind() == Some(SqlErrorKind::LostTriggers) {
         let end_of_names = failure.message.find('\n').unwrap_or(failure.message.len());
         let statements = failure.message.split_off(end_of_names);
@@ -115,13 +139,14 @@ fn explain(error: CliError, migration: &Pending) -> CliError {
 }
 
 impl Pending {
-    fn transaction(&self) -> Batch {
+    fn transaction(&self, known_names: &BTreeSet<String>) -> Batch {
         let mut batch = Batch::with_max_size(ForeignKeys::default());
         for step in &self.script.steps {
             batch.push_op(&step.op);
         }
         batch.push_op(&op(CREATE_TABLE, &[]));
-        batch.push_op(&op(RECORD, &[&self.name, &self.digest]));
+        let known_names = serde_json::json!(known_names).to_string();
+        batch.push_op(&op(RECORD, &[&self.name, &self.digest, &known_names]));
         batch
     }
 }

@@ -101,6 +101,11 @@ impl Contents {
         self.parts.as_ref().ok()?.tool
     }
 
+    /// Whether it has `${…}`.
+    pub(super) fn has_placeholder(&self) -> bool {
+        self.parts.as_ref().is_ok_and(|it| it.up.contains("${"))
+    }
+
     /// The statements of its up part. Blocks.
     pub(super) fn script(&self) -> Result<Script> {
         let parts = self

@@ -37,14 +37,21 @@ pub(crate) struct D1Rules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Migration,
-    /// It runs, although Drizzle's journal does not list it.
-    Unlisted,
     /// It never runs.
     Undo,
     /// Its tool leaves it out too, for this reason.
     Ignored(&'static str),
     /// It stops the command, for this reason.
     Rejected(&'static str),
+}
+
+/// How the directory's tool treats a migration.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct ToolRules {
+    /// It applies none that sorts before an applied one.
+    pub(super) keeps_order: bool,
+    /// Whether it has foreign keys on depends on the application.
+    pub(super) has_unknown_keys: bool,
 }
 
 /// A file of the directory.
@@ -54,6 +61,7 @@ pub(super) struct Migration {
     /// The path within the directory, which Wrangler records and sorts by.
     pub(super) relative: String,
     pub(super) role: Role,
+    pub(super) rules: ToolRules,
     pub(super) contents: Contents,
 }
 
@@ -65,6 +73,7 @@ impl Migration {
                 .unwrap_or(&relative)
                 .to_owned(),
             role: Role::Migration,
+            rules: ToolRules::default(),
             contents: Contents::read(&dir.join(&relative))?,
             relative,
         })
@@ -107,6 +116,10 @@ impl Found {
 }
 
 impl Migrations {
+    pub(super) fn is_empty(&self) -> Result<bool> {
+        Ok(list_migrations(&self.dir)?.is_empty())
+    }
+
     /// Lists and reads the directory. Blocks.
     pub(super) fn find(&self) -> Result<Found> {
         let dir = &self.dir;
@@ -121,7 +134,9 @@ impl Migrations {
         };
         let mut omitted = Vec::new();
         let Some(rules) = &self.d1 else {
-            let mut chosen = read_all(list_migrations(dir)?)?;
+            let mut paths = list_migrations(dir)?;
+            paths.extend(lettered_files_below(dir)?);
+            let mut chosen = read_all(paths)?;
             if !chosen.iter().any(|it| it.is_sql() && it.role != Role::Undo) {
                 return Err(CliError::Usage(format!(
                     "{} has no migrations: expected files such as 001_users.sql",
@@ -187,6 +202,14 @@ fn list_migrations(dir: &Path) -> Result<Vec<String>> {
         }
     }
     Ok(found)
+}
+
+/// Flyway and refinery also run the migrations in subfolders.
+fn lettered_files_below(dir: &Path) -> Result<Vec<String>> {
+    let mut paths = Vec::new();
+    list_files(dir, "", usize::MAX, &mut paths)?;
+    paths.retain(|path| layout::is_lettered_below(path) && is_sql(path));
+    Ok(paths)
 }
 
 /// Collects the relative paths of files, up to `depth` directories down. Like Wrangler, it skips symbolic links.

@@ -261,7 +261,8 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn padding_keeps_the_order_of_numbers(a in 0u32..1_000_000, b in 0u32..1_000_000, width in 0usize..7, noise in "\\PC{0,12}") {
+        fn padding_keeps_the_order_of_numbers(a in 0u32..199_000, b in 0u32..199_000, width in 0usize..7, noise in "\\PC{0,12}") {
+            // Larger numbers can be dates.
             let key = |name: String| Order::NumberOrDate.key(&name);
             if a < b {
                 let is_before = key(format!("{a}_{noise}")) < key(format!("{b:0width$}_"));

@@ -245,11 +245,6 @@ impl OtherRecords {
             if let Some(left) = found.and_then(|hash| unmatched.get_mut(hash.as_str())) {
                 *left -= 1;
                 self.listed.insert(file.name.clone());
-            } else if file.role == Role::Unlisted {
-                self.report(
-                    table,
-                    &format!("is Drizzle's, whose journal does not list {}", file.name),
-                );
             }
         }
         // A file may have been edited since, which Drizzle would not run again.

@@ -23,10 +23,12 @@ pub(super) struct Plan {
     pub(super) before: usize,
     /// Whether any file counts as applied.
     pub(super) has_record: bool,
+    /// The names of the files and of the records. Any other record is from a concurrent run.
+    pub(super) known_names: BTreeSet<String>,
     pub(super) changes: RecordChanges,
     pub(super) warnings: Vec<String>,
-    /// Why the pending files may have run already.
-    pub(super) doubt: Option<String>,
+    /// Why the pending files must not run.
+    pub(super) objection: Option<String>,
 }
 
 impl Plan {
@@ -40,13 +42,19 @@ impl Plan {
             before: applied.len(),
             ..Self::default()
         };
-        let Renames { old_names, doubt } = Renames::find(&files, applied);
-        plan.doubt = doubt;
+        let Renames {
+            old_names,
+            objection,
+        } = Renames::find(&files, applied);
+        plan.objection = objection;
         if let Some(problem) = others.problem.filter(|_| applied.is_empty()) {
-            plan.doubt = Some(format!(
+            plan.objection = Some(format!(
                 "{problem}, so it is unknown which migrations have run. {MARK_ADVICE}; if it has none, mark an empty one"
             ));
         }
+        plan.known_names
+            .extend(files.iter().map(|it| it.name.clone()));
+        plan.known_names.extend(applied.keys().cloned());
         let has_own_record =
             !old_names.is_empty() || files.iter().any(|it| applied.contains_key(&it.name));
         let recorded_names = Siblings::new(applied.keys().map(String::as_str));
@@ -54,6 +62,7 @@ impl Plan {
             let old_name = old_names.get(&file.name);
             if let Some(recorded) = applied.get(old_name.unwrap_or(&file.name)) {
                 plan.check_recorded(&file, recorded)?;
+                plan.check_order(&file);
                 plan.changes
                     .renamed
                     .extend(old_name.map(|old| (old.clone(), file.name.clone())));
@@ -67,6 +76,7 @@ impl Plan {
                 if !matches!(file.role, Role::Ignored(_)) {
                     plan.record(&file);
                 }
+                plan.check_order(&file);
                 plan.before += 1;
                 plan.has_record = true;
                 continue;
@@ -78,9 +88,9 @@ impl Plan {
                 Role::Ignored(reason) => plan
                     .warnings
                     .push(format!("{} is not applied, {reason}", file.relative)),
-                Role::Migration | Role::Unlisted | Role::Rejected(_) => {
+                Role::Migration | Role::Rejected(_) => {
                     if let Some(table) = others.suspected.get(&file.name) {
-                        plan.doubt.get_or_insert(format!(
+                        plan.objection.get_or_insert(format!(
                             "the table {table} may count {} as applied, but orama_migrations does not. {MARK_ADVICE}. \
                              To run it, give it a higher version, or drop that table",
                             file.name
@@ -91,6 +101,21 @@ impl Plan {
             }
         }
         Ok(plan)
+    }
+
+    /// Notes a pending file that sorts before this applied one, if their tool would not run it any more.
+    fn check_order(&mut self, applied: &Migration) {
+        let mut pending = self.pending.iter();
+        if applied.role == Role::Migration
+            && applied.rules.keeps_order
+            && let Some(older) = pending.find(|it| it.role == Role::Migration)
+        {
+            self.objection.get_or_insert(format!(
+                "{} is pending, but the later {} is applied, so it would run out of order. To run it, \
+                 give it a higher version. {MARK_ADVICE}",
+                older.name, applied.name
+            ));
+        }
     }
 
     /// Records a file without running it.
@@ -144,7 +169,7 @@ impl Plan {
 struct Renames {
     /// The recorded names by new name.
     old_names: BTreeMap<String, String>,
-    doubt: Option<String>,
+    objection: Option<String>,
 }
 
 impl Renames {
@@ -201,7 +226,7 @@ impl Renames {
                         .insert(file.name.clone(), old_name.clone()),
                 ),
                 _ => {
-                    renames.doubt.get_or_insert(format!(
+                    renames.objection.get_or_insert(format!(
                         "{} has the statements of {}, which was applied and is gone, but so does another file. \
                          {MARK_ADVICE}; to run it, restore the old name first",
                         file.name, candidates[0]

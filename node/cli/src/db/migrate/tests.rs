@@ -18,9 +18,8 @@ async fn each_migration_is_applied_and_recorded_in_one_transaction() {
     std::fs::write(dir.path().join("002_rows.sql"), many).unwrap();
     std::fs::write(dir.path().join("001_t.sql"), "CREATE TABLE t(n);").unwrap();
     std::fs::write(dir.path().join("001_t.down.sql"), "DROP TABLE t;").unwrap();
-    std::fs::create_dir(dir.path().join("003_prisma")).unwrap();
     let prisma = "PRAGMA defer_foreign_keys=ON;\nPRAGMA foreign_keys=OFF;\nDROP TABLE t;\nPRAGMA foreign_keys=ON;\n";
-    std::fs::write(dir.path().join("003_prisma/migration.sql"), prisma).unwrap();
+    std::fs::write(dir.path().join("003_drop.sql"), prisma).unwrap();
     let path = dir.path().to_str().unwrap();
     let outcome = run_mocked(
         &["db", "migrate", path],
@@ -30,7 +29,7 @@ async fn each_migration_is_applied_and_recorded_in_one_transaction() {
     outcome.result.unwrap();
     assert_eq!(
         outcome.out,
-        "Applied 001_t.sql\nApplied 002_rows.sql\nApplied 003_prisma\n"
+        "Applied 001_t.sql\nApplied 002_rows.sql\nApplied 003_drop.sql\n"
     );
     assert_eq!(outcome.requests[3].matches("INSERT INTO t ").count(), 150);
     assert!(outcome.requests[3].contains(r#""args":["002_rows.sql""#));

@@ -30,7 +30,6 @@ pub async fn run(
     client: &Client,
     canaries: &mut [NewVersion],
     duration: Duration,
-    fails_on_untested: bool,
     interrupt: &mut Interrupt,
 ) -> Result<()> {
     let name = |it: &NewVersion| format!("{}@{}", it.function.name, it.function.version);
@@ -40,7 +39,7 @@ pub async fn run(
     let line = format!("Watching {list} for {seconds} s; an interrupt aborts the canary");
     app.out.progress(line);
     let watching = async {
-        report_untested(app, canaries, fails_on_untested)?;
+        reject_untested(canaries)?;
         observe(app, client, &names, duration).await
     };
     let mut result = interrupt.run_until_signal(watching).await;
@@ -64,24 +63,17 @@ pub async fn run(
 }
 
 /// Objects always run the stable version, so no traffic reaches a canary's classes.
-fn report_untested(app: &mut App, canaries: &[NewVersion], is_failure: bool) -> Result<()> {
-    for function in canaries.iter().map(|it| &it.function) {
-        let classes = function.options.durable_objects.join(", ");
-        if classes.is_empty() {
-            continue;
-        }
-        let problem = format!(
-            "the watch does not exercise the Durable Object classes of {} ({classes}): objects run the stable version until the promotion",
-            function.name
-        );
-        if is_failure {
-            return Err(CliError::Failed(problem));
-        }
-        app.out.warn(format_args!(
-            "{problem}. --fail-on-untested makes this a failure"
-        ));
-    }
-    Ok(())
+fn reject_untested(canaries: &[NewVersion]) -> Result<()> {
+    let mut functions = canaries.iter().map(|it| &it.function);
+    let Some(function) = functions.find(|it| !it.options.durable_objects.is_empty()) else {
+        return Ok(());
+    };
+    let name = &function.name;
+    let classes = function.options.durable_objects.join(", ");
+    Err(CliError::Failed(format!(
+        "a watch cannot test the Durable Object classes of {name} ({classes}), because objects run the stable version \
+         until the promotion. Deploy without --watch, and then run `orama function promote {name}`"
+    )))
 }
 
 /// Returns once all canaries have passed their final check, or one has failed.

@@ -41,18 +41,19 @@ pub fn directory(config: &Config) -> Result<PathBuf> {
     dir.ok_or_else(|| config.invalid(key, "there is no such directory; build the project first"))
 }
 
+/// The patterns of the server code that frameworks write among their static assets.
+pub const SERVER_CODE: [&str; 3] = ["/_worker.js", "/_worker.js.map", "/_worker.bundle"];
+
 /// Patterns of files that are never published. The directory may be the project itself.
 pub fn hidden(config: &Config) -> Vec<&str> {
     let mut patterns = vec![
-        "/_worker.js",
-        "/_worker.js.map",
-        "/_worker.bundle",
         "/function.yaml",
         "/wrangler.{toml,json,jsonc}",
         // Rules apply even if `.assetsignore` lists them, as SvelteKit's does. Nodes do not serve them.
         "!/_headers",
         "!/_redirects",
     ];
+    patterns.extend(SERVER_CODE);
     if let Some(site) = &config.settings.site {
         patterns.extend(site.exclude.iter().map(String::as_str));
         patterns.push("node_modules");

@@ -167,4 +167,6 @@ fn generated_output_is_stale_whichever_sections_the_project_has() {
     File::open(&source).unwrap().set_modified(later).unwrap();
     let build = SourceBuild::of(dir.path(), None).unwrap();
     assert_eq!(build.newer_source(Duration::ZERO), Some(source));
+    let error = crate::function::deploy::reject_stale_output(&build).unwrap_err();
+    assert!(error.to_string().contains("a.js is newer"), "{error}");
 }
