@@ -87,6 +87,7 @@ async fn an_upgrade_passes_its_timeout_only_while_its_guest_serves_a_socket() {
         let _accepted = accepts.then(|| http.accept_socket(&server.sender));
         http.switch_protocols(Vec::new(), client);
         let call = Call {
+            client: Some(Arc::clone(&http)),
             http_request: Some(http),
             ..long_call(&node, HOUR, true)
         };
@@ -105,6 +106,7 @@ async fn background_work_gets_the_timeout_whenever_the_response_ends_or_the_clie
         let http = HttpExchange::streaming(None);
         let call = Call {
             http_request: Some(Arc::clone(&http)),
+            client: Some(Arc::clone(&http)),
             ..long_call(&node, HOUR, true)
         };
         let client = async {

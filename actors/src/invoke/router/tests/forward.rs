@@ -163,20 +163,19 @@ async fn peer_retries_and_records_a_forwarded_invocation() {
 }
 
 #[actix::test]
-async fn caller_disconnect_stops_the_forwarded_guest() {
+async fn a_forwarded_guest_continues_after_its_caller_has_disconnected() {
     let (a, b, function) = pair().await;
     a.fill(&function).await;
     let call = a.spawn(invoke(&function));
     until(|| b.gate.waiting.load(Ordering::SeqCst) == 1).await;
     assert_eq!(b.invoker.admission.load(), (1, 0));
     call.abort();
+    // A cancellation would free the slot in this time.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(b.invoker.admission.load(), (1, 0));
+    b.gate.open();
     b.idle().await;
-    until(|| received(&b, ReceivedResult::Cancelled) == 1).await;
-    let records = b.records(&function).await;
-    assert_eq!(
-        records[0].error_message,
-        "the caller disconnected before the response"
-    );
+    assert_eq!(b.records(&function).await.len(), 1);
 }
 
 #[actix::test]

@@ -136,7 +136,10 @@ mod tests {
             ("25.11.2026 10:00 CET", None),
             ("Nov 25", None),
         ] {
-            assert_eq!(converted(text, None).ok().as_deref(), expected, "{text}");
+            let mut dates = Dates::default();
+            dates.cell(text);
+            let date = converted(text, dates.order());
+            assert_eq!(date.ok().as_deref(), expected, "{text}");
         }
     }
 
