@@ -78,7 +78,7 @@ func TestFailuresAreErrors(t *testing.T) {
 	for _, args := range [][]any{{1}, {1, 2, 3}, {sql.Named("other", 1), 2}} {
 		for _, query := range []string{"SELECT $1, $2", "SELECT :a, ?"} {
 			_, err = db.Exec(query, args...)
-			expect(t, err != nil, len(args) != 2 || query != "SELECT $1, $2")
+			expect(t, err != nil, true)
 		}
 	}
 }
@@ -112,8 +112,11 @@ func TestATransactionIsAtomicAndHasNoEarlyResults(t *testing.T) {
 	tx.Exec("INSERT INTO t(v) SELECT v FROM t")
 	expect(t, fn.Code(tx.Commit()), "CONSTRAINT_VIOLATION")
 	tx, _ = begin()
-	_, err = tx.Exec("INSERT INTO t(v) VALUES ($2)", 1)
+	_, err = tx.Exec("INSERT INTO t(v) VALUES (:v)", sql.Named("other", 1))
 	expect(t, err != nil && tx.Commit() == err, true)
+	tx, _ = begin()
+	tx.Exec("INSERT INTO t(v) VALUES ($2)", 1)
+	expect(t, tx.Commit() != nil, true)
 	expect(t, count(), int64(0))
 
 	tx, result = begin()

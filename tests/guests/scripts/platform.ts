@@ -58,7 +58,7 @@ const uses: Record<string, (input: any, request: Request) => Promise<unknown>> =
     return {
       checked: [await orama.checkPassword("sésame", hash), await orama.checkPassword("other", hash)],
       token: await orama.issueToken("ada", { claims: { role: "cook" }, ttl: 600 }),
-      pushed: await orama.push("ada", { title: "Hello" }),
+      pushed: await orama.push("ada", { title: "Hello" }).catch((error) => error.code),
     };
   },
 

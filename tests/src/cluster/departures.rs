@@ -53,13 +53,15 @@ impl Cluster {
     }
 
     /// Asks node `i` to leave. The request runs in a task, because it returns only when the node has left or after a
-    /// minute. It is repeated while the metadata has no leader.
+    /// minute. It is repeated while the metadata has no leader. For a running node, it accepts shorter histories.
     pub fn begin_leave(&self, via: usize, i: usize) -> JoinHandle<Option<Reply>> {
         let gateway = self.node(via).gateway();
         let path = format!("/v1/admin/cluster/nodes/{}/leave", self.name(i));
+        let body = serde_json::json!({"accept_data_loss": self.running().contains(&i)});
         tokio::spawn(async move {
             loop {
-                let reply = try_send(gateway.request(Method::POST, &path)).await.ok()?;
+                let request = gateway.request(Method::POST, &path).body(body.to_string());
+                let reply = try_send(request).await.ok()?;
                 if reply.status != 503 {
                     println!("{path}: {reply:?}");
                     return Some(reply);

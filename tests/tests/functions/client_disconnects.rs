@@ -101,7 +101,8 @@ async fn a_function_makes_its_second_write_after_a_disconnect() {
     let node = Node::builder().arg("--max-running").arg("1").start().await;
     let tenant = node.tenant("leavers").await;
     create_tables(&tenant).await;
-    let (wasm, script) = (writes_twice(), writes_twice_in_javascript());
+    let wasm = writes_twice();
+    let script = writes_twice_in_javascript();
     let functions = [
         Deploy::new("f", &wasm),
         Deploy::new("f", &wasm).metadata("stream", json!(true)),

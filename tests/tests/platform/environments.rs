@@ -109,7 +109,7 @@ async fn secrets_import_takes_the_file_that_wrangler_would_load() {
         ("wrangler.toml", config),
         (".dev.vars.staging", "MODE=1\nTOKEN=2"),
         (".dev.vars", "PLAIN=1"),
-        (".env", "A=1\nB=\nC=$A\nCLOUDFLARE_API_TOKEN=x"),
+        (".env", "A=1\nB=\nCLOUDFLARE_API_TOKEN=x"),
         (".env.staging", "B=2"),
     ] {
         std::fs::write(orama.home().join(name), text).unwrap();

@@ -143,8 +143,9 @@ fn missing(selector: &Selector, series: &[&str]) -> Option<String> {
 }
 
 /// Metrics that have series only for namespaces with limits or data. `prometheus.rs` tests their panels and alerts.
-const TENANT_METRICS: [&str; 7] = [
+const TENANT_METRICS: [&str; 8] = [
     "orama_durable_object_storage_ratio",
+    "orama_event_queue_usage_ratio",
     "orama_namespace_limit",
     "orama_namespace_limit_used",
     "orama_namespace_limited_total",

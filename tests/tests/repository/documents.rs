@@ -223,7 +223,8 @@ fn calls(code: &str) -> Vec<Vec<&str>> {
 
 /// Whether the changelog names a flag or a setting that a release has removed.
 fn is_removed(document: &str, name: &str) -> bool {
-    const REMOVED: [&str; 6] = [
+    const REMOVED: [&str; 7] = [
+        "--fail-on-untested",
         "--in-parts",
         "--keys",
         "--lives",

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, PATIENCE, guests};
+use orama_tests::{Deploy, Node, PATIENCE, Tenant, guests};
+use serde_json::{Value, json};
 
 const HEAD: &str = "\
 # Metrics
@@ -92,11 +93,37 @@ fn both_forms_of_metric_declaration_are_found() {
     assert!(declared(source).eq(["orama_a", "orama_b", "orama_c"]));
 }
 
+/// A queue has no series until it is half full.
+async fn fill_an_event_queue(node: &Node, tenant: &Tenant) {
+    let post =
+        async |path: &str, body: Value| tenant.json(reqwest::Method::POST, path, &body).await;
+    post("/v1/functions/one/triggers", json!({"topic": "orders"}))
+        .await
+        .expect(201);
+    post("/v1/functions/one/disable", json!({}))
+        .await
+        .expect(200);
+    let message = json!({"topic": "orders", "data_base64": "x".repeat(200_000)});
+    orama_tests::eventually(async || {
+        post("/v1/pubsub/publish", message.clone()).await;
+        let has_series = node
+            .metrics_text()
+            .await
+            .contains("orama_event_queue_usage_ratio{");
+        has_series.then_some(()).ok_or("no usage of a queue".into())
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_reference_lists_every_metric() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     // Add a worker, because link metrics have no series without a peer.
-    let mut cluster = Cluster::start(1, Options::default()).await;
+    let options = Options {
+        args: vec!["--database-max-bytes=16MiB".into()],
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(1, options).await;
     cluster.add_worker().await;
     let node = cluster.node(0);
     // Per-function metrics have no series until a function has run.
@@ -120,8 +147,9 @@ async fn metrics_reference_lists_every_metric() {
         has_series.then_some(()).ok_or("no share of objects".into())
     })
     .await;
+    fill_an_event_queue(node, &tenant).await;
     // Limit metrics have no series until a namespace has a limit.
-    let limits = Some(serde_json::json!({"limits": {"requests": "1/s"}}));
+    let limits = Some(json!({"limits": {"requests": "1/s"}}));
     let limited = node.admin(reqwest::Method::PATCH, "/v1/admin/limits", limits);
     limited.await.expect(200);
     let suspended = node.admin(

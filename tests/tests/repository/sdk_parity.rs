@@ -180,7 +180,10 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
     (&["code", "error", "is", "unwrap"], "`OramaError`"),
     (&["tables"], "`raw()` of D1's statements"),
     (&["into"], "results have their rows"),
-    (&["storage_read", "invoke_async_with"], "options"),
+    (
+        &["storage_read", "storage_delete_shared", "invoke_async_with"],
+        "options",
+    ),
     (
         &["workflow", "do", "retry", "timeout", "sleep", "sleep_until"],
         "the `workflow` handler and its `step`",

@@ -61,7 +61,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<()> {
         ),
     };
     prompt::confirm(app, force, &question).await?;
-    // Check for a concurrent prune, since a bucket has no lock. Rewriting the manifest of a pruned backup would bring
+    // An older CLI ignores a bucket's lock, and may have pruned. Rewriting the manifest of a pruned backup would bring
     // it back without its chunks.
     if store.backups()? != initial_backups {
         return Err(CliError::Failed(

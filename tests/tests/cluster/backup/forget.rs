@@ -64,21 +64,6 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
         .env("AWS_SECRET_ACCESS_KEY", "secret");
     bucket.ok(&["backup", location]).await;
     let forget = ["backup", "forget", location, "--force", "-n", "shop"];
-    // Another backup completes while the command retries its first write.
-    let (retrying, mut retries) = tokio::sync::mpsc::unbounded_channel();
-    let mut first_put = None;
-    s3.fail(move |line| {
-        let is_held = line.starts_with("PUT ") && *first_put.get_or_insert(line.to_owned()) == line;
-        (is_held && retrying.send(()).is_ok()).then_some(Fault::Status(503))
-    });
-    upload(&blog, "new.png", b"newer".to_vec()).await;
-    let (overtaken, ()) = tokio::join!(bucket.run(&forget), async {
-        retries.recv().await;
-        bucket.ok(&["backup", location]).await;
-        retries.close();
-    });
-    let overtaken = overtaken.expect_code(1);
-    assert!(overtaken.stderr.contains("meanwhile"), "{overtaken:?}");
     // Make the command fail, first before and then after it changes the manifest. The backups must stay valid.
     for request in ["PUT /backups/orama/backups/", "DELETE "] {
         s3.fail(move |line| line.starts_with(request).then_some(Fault::Status(403)));

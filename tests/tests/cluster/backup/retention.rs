@@ -124,7 +124,7 @@ async fn nothing_is_pruned_while_a_member_is_unreachable() {
     eventually(async || {
         let list = cluster
             .node(0)
-            .admin(Method::GET, "/v1/namespaces?diverged=1", None)
+            .admin(Method::GET, "/v1/admin/namespaces?diverged=1", None)
             .await;
         let is_known = list.status == 200 && list.json()["unreachable"][0] == "n3";
         is_known.then_some(()).ok_or(list.text().to_owned())

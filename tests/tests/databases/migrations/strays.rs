@@ -150,17 +150,16 @@ async fn a_file_does_not_change_imported_rows_without_a_record() {
 async fn concurrent_runs_apply_a_file_with_two_names_once() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let (ada, bob) = (Project::of(&tenant), Project::of(&tenant));
+    let ada = Project::of(&tenant);
+    let bob = Project::of(&tenant);
     for project in [&ada, &bob] {
         project.write("1_shop.sql", SHOP);
     }
     ada.migrate().await;
     for version in 2..8 {
         let sql = format!("{RAISE}SELECT {version};");
-        let (name, padded) = (
-            format!("{version}_raise.sql"),
-            format!("0{version}_raise.sql"),
-        );
+        let name = format!("{version}_raise.sql");
+        let padded = format!("0{name}");
         ada.write(&name, &sql);
         bob.write(&padded, &sql);
         join(ada.migrate(), bob.migrate()).await;

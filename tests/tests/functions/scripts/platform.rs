@@ -36,7 +36,7 @@ pub async fn scripts_can_use_every_platform_service(node: &Node, tenant: &Tenant
     let people = call(tenant, "people", json!({})).await.json();
     assert_eq!(
         (&people["checked"], &people["pushed"]),
-        (&json!([true, false]), &json!([]))
+        (&json!([true, false]), &json!("NOT_CONFIGURED"))
     );
     let ada = node
         .client_for(tenant)

@@ -8,7 +8,8 @@ use super::{Functions, LANGUAGES};
 
 /// An expression that joins its parameters, its arguments, and its value.
 fn expression(rng: &mut Rng) -> (String, Vec<Value>, String) {
-    let (mut terms, mut value) = (vec!["'$1'".to_owned()], "$1".to_owned());
+    let mut terms = vec!["'$1'".to_owned()];
+    let mut value = "$1".to_owned();
     let mut count = 0;
     // A name comes last, because SQLite would let a later number take its place.
     let length = rng.between(2, 6);
