@@ -84,14 +84,12 @@ impl DataGroups {
         raft.snapshot_through(index, &no_op()?, deadline).await
     }
 
-    /// Takes a snapshot without the data that was deleted so far. Returns the index for [`Self::erase_through`].
-    pub(crate) async fn begin_erasure(&self, group: GroupId, deadline: Instant) -> io::Result<u64> {
+    /// An index that covers the data that was deleted so far, for [`Self::erase_through`].
+    pub(crate) fn erasure_index(&self, group: GroupId) -> io::Result<u64> {
         let (raft, databases) = self.running_here(group)?;
         // Use the latest index instead of the drop's, because rejected writes after the drop also have values in the
         // log.
-        let index = raft.applied_index().max(databases.registers_applied());
-        raft.snapshot_through(index, &no_op()?, deadline).await?;
-        Ok(index)
+        Ok(raft.applied_index().max(databases.registers_applied()))
     }
 
     /// Erases the data that was deleted up to `index` from the replica's files, except the shared log's.

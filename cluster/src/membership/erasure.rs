@@ -40,6 +40,17 @@ struct Eraser {
     /// The time of the oldest pending deletion in each group.
     pending: BTreeMap<GroupId, Instant>,
     undropped: BTreeMap<DatabaseId, Instant>,
+    /// A retry keeps its group's goal, so that a snapshot which has outlasted its step still counts.
+    goals: BTreeMap<GroupId, Goal>,
+}
+
+/// The deletions that are being erased, and the log index that covers them.
+#[derive(Clone, Copy)]
+struct Goal {
+    deletions: Deletions,
+    index: u64,
+    /// The earliest possible time of a later deletion.
+    chosen_at: Instant,
 }
 
 pub(super) async fn run(core: Arc<Core>) {
@@ -57,6 +68,7 @@ pub(super) async fn run(core: Arc<Core>) {
         current_at: BTreeMap::new(),
         pending: BTreeMap::new(),
         undropped: BTreeMap::new(),
+        goals: BTreeMap::new(),
     };
     let mut saved = eraser.erased.clone();
     let mut retry_at = Instant::now();
@@ -174,7 +186,7 @@ impl Eraser {
         let mut erased_groups = Vec::new();
         for (id, deletions) in work {
             match self.begin_group(id, deletions).await {
-                Ok(index) => started.push((id, deletions, index)),
+                Ok(goal) => started.push((id, goal)),
                 Err(error) => result = Err(group_error(id, error)),
             }
         }
@@ -183,9 +195,9 @@ impl Eraser {
             // it would need a full snapshot transfer, and would lose its history.
             tokio::time::sleep(self.pause()).await;
         }
-        for (id, deletions, index) in started {
-            match self.erase_group(id, deletions, index).await {
-                Ok(()) => erased_groups.push((id, deletions)),
+        for (id, goal) in started {
+            match self.erase_group(id, goal).await {
+                Ok(()) => erased_groups.push((id, goal)),
                 Err(error) => result = Err(group_error(id, error)),
             }
         }
@@ -199,62 +211,91 @@ impl Eraser {
             millis,
             "erased deleted data from the log and the snapshots"
         );
-        for (id, deletions) in erased_groups {
+        for (id, goal) in erased_groups {
             self.pending.remove(&id);
-            match deletions {
-                Some(deletions) => self.erased.insert(id, deletions),
-                None => self.erased.remove(&id),
-            };
+            self.goals.remove(&id);
+            if let Some(goal) = goal {
+                self.erased.insert(id, goal.deletions);
+                let current_at = self.current_at.get(&id).copied();
+                self.current_at
+                    .extend(current_at.map(|at| (id, at.min(goal.chosen_at))));
+            } else {
+                self.erased.remove(&id);
+            }
         }
         result
     }
 
-    /// Takes the first snapshot. Returns the index through which the group's log must be purged.
-    async fn begin_group(&self, id: GroupId, deletions: Option<Deletions>) -> io::Result<u64> {
-        let core = &self.core;
-        let deadline = self.step_deadline();
-        match deletions {
-            Some(_) if id == GroupId::META => {
-                // Commit a no-op to get an index that covers the deletion. The published applied index may lag behind
-                // the catalog.
-                let group = &core.meta_group;
-                let no_op = no_op()?;
-                let proposed = group.propose(no_op.clone()).await;
-                let index = proposed.map_err(io::Error::other)?.index;
-                group.snapshot_through(index, &no_op, deadline).await?;
-                Ok(index)
-            }
-            Some(_) => core.data.begin_erasure(id, deadline).await,
-            None if core.groups.files_of(id).exists() => Err(io::Error::other(format!(
-                "{} is left from a replica that was removed: delete it",
-                core.groups.files_of(id).display()
-            ))),
-            None => Ok(0),
-        }
-    }
-
-    async fn erase_group(
-        &self,
+    /// Takes the first snapshot. A group whose replica was removed has no goal.
+    async fn begin_group(
+        &mut self,
         id: GroupId,
         deletions: Option<Deletions>,
-        index: u64,
-    ) -> io::Result<()> {
+    ) -> io::Result<Option<Goal>> {
+        let Some(deletions) = deletions else {
+            let files = self.core.groups.files_of(id);
+            if files.exists() {
+                let files = files.display();
+                return Err(io::Error::other(format!(
+                    "{files} is left from a replica that was removed: delete it"
+                )));
+            }
+            return Ok(None);
+        };
+        let goal = match self.goals.get(&id) {
+            Some(goal) => *goal,
+            None => self.choose_goal(id, deletions).await?,
+        };
+        self.goals.insert(id, goal);
         let core = &self.core;
         let deadline = self.step_deadline();
-        match deletions {
-            Some(_) if id == GroupId::META => {
-                core.groups
-                    .purge_through(&core.meta_group, index, &no_op()?, deadline)
-                    .await?;
-                core.groups.rewrite_state().await
-            }
-            Some([_, scrubs]) => {
-                let was_scrubbed = self.erased.get(&id).is_none_or(|[_, old]| *old != scrubs);
-                let erased = core.data.erase_through(id, index, was_scrubbed, deadline);
-                erased.await
-            }
-            None => Ok(()),
+        if id == GroupId::META {
+            core.meta_group
+                .snapshot_through(goal.index, &no_op()?, deadline)
+                .await?;
+        } else {
+            core.data.snapshot_through(id, goal.index, deadline).await?;
         }
+        Ok(Some(goal))
+    }
+
+    async fn choose_goal(&self, id: GroupId, deletions: Deletions) -> io::Result<Goal> {
+        let chosen_at = Instant::now();
+        let index = if id == GroupId::META {
+            // Commit a no-op to get an index that covers the deletion. The published applied index may lag behind the
+            // catalog.
+            let proposed = self.core.meta_group.propose(no_op()?).await;
+            proposed.map_err(io::Error::other)?.index
+        } else {
+            self.core.data.erasure_index(id)?
+        };
+        Ok(Goal {
+            deletions,
+            index,
+            chosen_at,
+        })
+    }
+
+    async fn erase_group(&self, id: GroupId, goal: Option<Goal>) -> io::Result<()> {
+        let Some(Goal {
+            deletions: [_, scrubs],
+            index,
+            ..
+        }) = goal
+        else {
+            return Ok(());
+        };
+        let core = &self.core;
+        let deadline = self.step_deadline();
+        if id == GroupId::META {
+            core.groups
+                .purge_through(&core.meta_group, index, &no_op()?, deadline)
+                .await?;
+            return core.groups.rewrite_state().await;
+        }
+        let was_scrubbed = self.erased.get(&id).is_none_or(|[_, old]| *old != scrubs);
+        let erased = core.data.erase_through(id, index, was_scrubbed, deadline);
+        erased.await
     }
 
     fn pause(&self) -> Duration {

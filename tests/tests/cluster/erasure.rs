@@ -11,7 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 use orama_proto::api::ClusterStatus;
 use orama_proto::{ContentId, asset_archive};
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, PATIENCE, Tenant, guests};
+use orama_tests::sql::Database;
+use orama_tests::{Deploy, Node, PATIENCE, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -242,4 +243,33 @@ async fn deleted_tenant_is_erased_from_every_file_of_every_node() {
     }
     assert_intact(&cluster, &neighbour, &file).await;
     until(|| leftover_files(&cluster)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retries_of_an_erasure_take_no_further_snapshots_of_a_busy_neighbour() {
+    const RETRY: &str = "cannot erase deleted data yet";
+    let builder = Node::builder().env("ORAMA_ERASURE_DEADLINE", "2s");
+    let node = builder.allow_error("eras").start().await;
+    let neighbour = Database::for_tenant(&node.tenant("blog").await);
+    let shop = Database::for_tenant(&node.tenant("shop").await);
+    let create = format!("CREATE TABLE notes AS SELECT '{NEIGHBOUR}' AS text");
+    neighbour.exec(&create, vec![]).await.done();
+    shop.exec("CREATE TABLE notes(text)", vec![]).await.done();
+    let insert = "INSERT INTO notes VALUES (?)";
+    shop.exec(insert, vec![json!(DELETED)]).await.done();
+    // The last step of each pass fails to delete this.
+    let obstacle = node.data_dir().join("snapshots/00000001-obstacle.damaged");
+    fs::create_dir(&obstacle).unwrap();
+    let delete = "/v1/admin/namespaces/shop";
+    node.admin(Method::DELETE, delete, None).await.expect(200);
+    let began = Instant::now();
+    while node.log_tail().matches(RETRY).count() < 4 {
+        assert!(began.elapsed() < PATIENCE, "{}", node.log_tail());
+        neighbour.exec(insert, vec![json!("more")]).await.done();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let built = r#"orama_raft_snapshots_total{group="data-1",result="built"}"#;
+    assert!(node.metric(built).await <= 3.0);
+    fs::remove_dir(obstacle).unwrap();
+    until(|| search(node.data_dir(), &[DELETED.to_owned()]).pop_first()).await;
 }
