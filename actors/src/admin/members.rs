@@ -247,6 +247,7 @@ mod tests {
             load: None,
             free_bytes: None,
             clock_ahead_ms: None,
+            needed_bytes: None,
             metadata_differ: false,
             fault: None,
             erasure_overdue: Vec::new(),

@@ -157,7 +157,7 @@ impl DiskMachineDriver {
         let last_snapshot = *self.last_snapshot.lock();
         let entries = applied.saturating_sub(last_snapshot.index);
         // Postpone new snapshots during a transfer. Two more would purge log entries that the receiver needs next.
-        let is_postponed = self.outgoing.is_in_use() && bytes < SENDING_BYTES;
+        let is_postponed = self.is_sending() && bytes < SENDING_BYTES;
         entries > 0
             && !is_postponed
             && self.disk_machine.is_snapshot_due(
@@ -165,6 +165,22 @@ impl DiskMachineDriver {
                 bytes,
                 self.snapshot_age(last_snapshot.at.elapsed()).as_secs(),
             )
+    }
+
+    pub(super) fn is_sending(&self) -> bool {
+        self.outgoing.is_in_use()
+    }
+
+    /// Frees the space of the older snapshot, before the leader's one replaces both. Does nothing during a save.
+    pub(super) fn drop_older_snapshot(&self) -> io::Result<()> {
+        let Some(_saving) = self.saving.try_lock() else {
+            return Ok(());
+        };
+        if self.snapshots.kept().len() > 1 {
+            self.snapshots.keep_newest_only()?;
+            self.delete_unreferenced();
+        }
+        Ok(())
     }
 
     /// The age that decides whether a snapshot is due. A restart or a failed attempt delays the next snapshot by only

@@ -125,6 +125,11 @@ impl Group {
         deadline: Instant,
     ) -> io::Result<()> {
         let mut backoff = Backoff::new(POLL_FIRST, POLL_MAX);
+        // New snapshots would make a transfer start again, but a stuck receiver must not hold up the erasure.
+        let sends_until = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
+        let driver = self.inner.driver.as_ref();
+        let is_sending =
+            || driver.is_some_and(|it| it.is_sending()) && Instant::now() < sends_until;
         loop {
             let kept: Vec<u64> = self.inner.snapshots.kept().iter().map(index_of).collect();
             if is_done(&kept) {
@@ -138,7 +143,7 @@ impl Group {
                     "the log was not purged in time"
                 }));
             }
-            if recent < KEPT && self.applied_index() >= index {
+            if recent < KEPT && self.applied_index() >= index && !is_sending() {
                 self.snapshot_after(kept.first().copied(), no_op).await?;
             }
             tokio::time::sleep(backoff.next_delay()).await;

@@ -94,6 +94,18 @@ impl Group {
         known.saturating_sub(queues.inspect(|state| state.finished_in(queue)))
     }
 
+    /// An index that covers the committed entries which a queue has yet to apply, if it has any.
+    pub fn backlog_in(&self, queue: QueueKey) -> Option<u64> {
+        (self.behind_in(queue) > 0).then(|| self.known_committed())
+    }
+
+    /// Waits briefly for a [backlog](Self::backlog_in). Callers do not wait for a follower that needs longer.
+    pub async fn clears_soon(&self, queue: QueueKey, backlog: u64) -> bool {
+        const PATIENCE: Duration = Duration::from_millis(250);
+        self.wait_applied_in(queue, backlog, Instant::now() + PATIENCE)
+            .await
+    }
+
     /// Whether a queue has unfinished entries on this replica.
     pub fn is_applying(&self, queue: QueueKey) -> bool {
         let queues = &self.inner.published.queues;

@@ -226,6 +226,16 @@ impl Group {
         disk::has_room(&self.inner.disk, 0)
     }
 
+    /// The free disk space that this replica needs to catch up from a snapshot, while it has less.
+    pub fn space_needed(&self) -> Option<u64> {
+        self.inner.incoming.space_needed()
+    }
+
+    /// Whether the replica cannot accept entries, or the snapshot that it needs.
+    pub fn lacks_disk_space(&self) -> bool {
+        !self.has_disk_space() || self.space_needed().is_some()
+    }
+
     /// The last entry that this replica's newest snapshot includes.
     pub fn snapshot_index(&self) -> u64 {
         let kept = self.inner.snapshots.kept();

@@ -31,7 +31,6 @@ struct PackedFile {
     header: Arc<Header>,
     path: PathBuf,
     last_used: Instant,
-    in_use: Arc<()>,
 }
 
 /// The snapshot that a group sends at present, if there is one.
@@ -40,6 +39,8 @@ pub(super) struct OutgoingSnapshots {
     dir: PathBuf,
     /// Locked while a snapshot is packed, so that concurrent requests wait for the same file.
     packed: Mutex<Option<PackedFile>>,
+    /// Each transfer holds a clone, also if its file was replaced or deleted meanwhile.
+    in_use: Arc<()>,
     warned_at: Mutex<Option<Instant>>,
 }
 
@@ -49,6 +50,7 @@ impl OutgoingSnapshots {
             group,
             dir: dir.to_owned(),
             packed: Mutex::default(),
+            in_use: Arc::default(),
             warned_at: Mutex::default(),
         }
     }
@@ -59,6 +61,7 @@ impl OutgoingSnapshots {
         snapshot: &SnapshotFile,
         pack: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Body> {
+        let in_use = Arc::clone(&self.in_use);
         let mut packed = self.packed.lock();
         if let Some(packed) = packed
             .as_mut()
@@ -67,7 +70,7 @@ impl OutgoingSnapshots {
             packed.last_used = Instant::now();
             return Ok(Body {
                 file: File::open(&packed.path)?,
-                _in_use: Arc::clone(&packed.in_use),
+                _in_use: in_use,
             });
         }
         if let Some(old) = packed.take() {
@@ -85,13 +88,12 @@ impl OutgoingSnapshots {
         }
         let body = Body {
             file: File::open(&path)?,
-            _in_use: Arc::default(),
+            _in_use: in_use,
         };
         *packed = Some(PackedFile {
             header: Arc::clone(&snapshot.header),
             path,
             last_used: Instant::now(),
-            in_use: Arc::clone(&body._in_use),
         });
         Ok(body)
     }
@@ -106,10 +108,7 @@ impl OutgoingSnapshots {
 
     /// Whether a snapshot is being packed or sent. Does not block.
     pub(super) fn is_in_use(&self) -> bool {
-        let in_use = |packed: &PackedFile| Arc::strong_count(&packed.in_use) > 1;
-        self.packed
-            .try_lock()
-            .is_none_or(|packed| packed.as_ref().is_some_and(in_use))
+        Arc::strong_count(&self.in_use) > 1
     }
 
     /// Deletes the body of an outdated snapshot. Waits if a snapshot is being packed.
@@ -130,7 +129,7 @@ impl OutgoingSnapshots {
             return;
         };
         let Some(packed) = slot.as_mut() else { return };
-        if Arc::strong_count(&packed.in_use) > 1 {
+        if self.is_in_use() {
             packed.last_used = Instant::now();
         }
         if packed.header.at != newest || packed.last_used.elapsed() >= IDLE_TIMEOUT {
@@ -199,6 +198,10 @@ mod tests {
         // A newer snapshot makes this body outdated.
         outgoing.delete_unused_body(None);
         assert_eq!(count(), 0);
+        drop(two);
+        assert!(outgoing.is_in_use(), "the first transfer continues");
+        drop(one);
+        assert!(!outgoing.is_in_use());
         // Startup removes a body that a crashed process left.
         drop(
             outgoing

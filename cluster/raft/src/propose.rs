@@ -204,18 +204,23 @@ impl Group {
         let message = GroupRequest::Propose(ByteBuf::from(command));
         let deadline =
             caller_deadline.min(Instant::now() + timeout_for(caller_deadline, RESPONSE_TIMEOUT));
+        let driver = self.inner.driver.as_ref();
+        let queue = driver.map(|driver| driver.disk_machine.route(command).key());
+        let backlog = queue.and_then(|queue| Some((queue, self.backlog_in(queue)?)));
         let call = self.call_leader(leader, &message, deadline);
         let response = self.while_leading(leader, call).await;
         let attempt = match response {
             Ok(GroupResponse::Committed { index, reply }) => {
+                let keeps_up = match backlog {
+                    Some((queue, backlog)) => self.clears_soon(queue, backlog).await,
+                    None => true,
+                };
                 // A replica with a full disk cannot append the entry, so waiting is pointless.
-                let max_wait = if self.has_room_for(command) {
+                let max_wait = if keeps_up && self.has_room_for(command) {
                     APPLY_TIMEOUT
                 } else {
                     Duration::ZERO
                 };
-                let driver = self.inner.driver.as_ref();
-                let queue = driver.map(|driver| driver.disk_machine.route(command).key());
                 if !self.wait_for(queue, index, Instant::now() + max_wait).await {
                     tracing::debug!(group = %self.inner.id, index, "committed, but not yet applied on this node");
                 }

@@ -10,6 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
 use parking_lot::Mutex;
@@ -20,10 +21,13 @@ use super::snapshot::SnapshotFile;
 use super::wire::{Chunk, SnapshotId};
 use orama_sql::disk;
 
-/// Why an offer or a chunk was rejected. The sender logs it.
+/// A shortage of space is forgotten if no leader has offered a snapshot for this long.
+const SHORTAGE_EXPIRY: Duration = Duration::from_secs(60);
+
+/// Why an offer or a chunk was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReceiveError {
-    #[error("not enough disk space for a snapshot of {0} bytes")]
+    #[error("it needs {0} bytes of free disk space")]
     DiskFull(u64),
     #[error("another snapshot is being installed")]
     Installing,
@@ -54,6 +58,8 @@ pub(super) struct Incoming {
     dir: PathBuf,
     path: PathBuf,
     slot: Arc<Mutex<Slot>>,
+    /// The free bytes that the last offer lacked, and when. Unlike `slot`, it is not locked during I/O.
+    shortage: Arc<Mutex<Option<(u64, Instant)>>>,
 }
 
 impl Incoming {
@@ -64,7 +70,14 @@ impl Incoming {
             // Startup removes files with this suffix after a crash.
             path: dir.join(format!("{:08x}-incoming.tmp", group.0)),
             slot: Arc::default(),
+            shortage: Arc::default(),
         }
+    }
+
+    /// The free disk space that the leader's snapshot needs, while there is less.
+    pub(super) fn space_needed(&self) -> Option<u64> {
+        let (bytes, at) = (*self.shortage.lock())?;
+        (at.elapsed() < SHORTAGE_EXPIRY).then_some(bytes)
     }
 
     /// Starts or resumes a transfer. Returns the offset of the first missing byte.
@@ -79,9 +92,13 @@ impl Incoming {
         slot.partial = None;
         disk::remove_file(&self.path)?;
         // Installing needs space for the snapshot and for the new state.
-        if !disk::has_room(&self.dir, id.length.saturating_mul(2)) {
-            return Err(ReceiveError::DiskFull(id.length));
+        let bytes = id.length.saturating_mul(2);
+        if !disk::has_room(&self.dir, bytes) {
+            let needed = bytes.saturating_add(disk::RESERVED_BYTES);
+            *self.shortage.lock() = Some((needed, Instant::now()));
+            return Err(ReceiveError::DiskFull(needed));
         }
+        *self.shortage.lock() = None;
         let file = File::options()
             .write(true)
             .create_new(true)

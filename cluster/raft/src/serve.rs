@@ -14,6 +14,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use orama_proto::GroupId;
+use orama_proto::log_limiter::LogLimiter;
 
 use super::group::Group;
 use super::groups::{Inner, running};
@@ -168,7 +169,12 @@ impl Group {
                 Some(response) => Ok(response),
                 None => {
                     self.compare_with_sender(vote).await?;
-                    self.receive(move |incoming| incoming.offer(id)).await
+                    let driver = self.inner.driver.clone();
+                    self.receive(move |incoming| {
+                        driver.map_or(Ok(()), |it| it.drop_older_snapshot())?;
+                        incoming.offer(id)
+                    })
+                    .await
                 }
             },
             RaftRequest::Chunk(vote, chunk) => {
@@ -233,9 +239,15 @@ impl Group {
     ) -> Result<RaftResponse, Declined> {
         let incoming = self.inner.incoming.clone();
         let done = tokio::task::spawn_blocking(move || work(&incoming)).await;
-        done.map_err(declined)?
-            .map(RaftResponse::Want)
-            .map_err(declined)
+        let done = done.map_err(declined)?;
+        static LIMITER: LogLimiter = LogLimiter::new();
+        // The other reasons are a normal part of a transfer that starts again.
+        if let Err(error @ (ReceiveError::DiskFull(_) | ReceiveError::Io(_))) = &done
+            && LIMITER.due()
+        {
+            tracing::warn!(group = %self.inner.id, %error, "this replica stays behind, because it cannot take the leader's snapshot");
+        }
+        done.map(RaftResponse::Want).map_err(declined)
     }
 
     async fn serve_chunk(&self, chunk: Chunk) -> Result<RaftResponse, Declined> {

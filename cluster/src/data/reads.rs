@@ -9,7 +9,7 @@ use orama_proto::{GroupId, NodeId, limits};
 use orama_sql::{EngineFault, Query};
 use serde::{Deserialize, Serialize};
 
-use super::wire::{Request, Response};
+use super::wire::{self, Request, Response};
 use super::{DataError, DataGroups, Replica, attempt_deadline};
 
 /// How long a read may run on the caller's thread.
@@ -76,6 +76,19 @@ pub(super) fn engine_queries(queries: &[SqlQuery], own: bool) -> (Vec<Query>, us
     (queries.iter().map(convert).collect(), max_rows)
 }
 
+fn query_response(response: Response, node: NodeId) -> Option<QueryResponse> {
+    let (results, bookmark) = match response {
+        Response::Rows(results) => (results, None),
+        Response::SessionRows(results, bookmark) => (results, Some(bookmark)),
+        _ => return None,
+    };
+    Some(QueryResponse {
+        results,
+        node,
+        bookmark,
+    })
+}
+
 impl DataGroups {
     /// Runs queries in one read transaction.
     ///
@@ -128,9 +141,35 @@ impl DataGroups {
         own: bool,
     ) -> Result<QueryResponse, DataError> {
         let group = self.group_of(database)?;
+        let request = |queries| {
+            let database = database.clone();
+            if own {
+                Request::QueryOwn {
+                    group,
+                    database,
+                    queries,
+                    read,
+                }
+            } else {
+                Request::Query {
+                    group,
+                    database,
+                    queries,
+                    read,
+                }
+            }
+        };
+        // Box the large forwarding futures, so that they do not enlarge the future of every local read.
         let fallback = match self.serving_replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {
+                if let Some(leader) = self.leader_if_lagging(&replica, database, read).await
+                    && let Ok(body) = wire::encode(&request(queries.clone()))
+                    && let Ok(response) = Box::pin(self.call_node(leader, body, deadline)).await
+                    && let Some(response) = query_response(response, leader)
+                {
+                    return Ok(response);
+                }
                 let read_request = ReadRequest {
                     database,
                     queries: &queries,
@@ -144,34 +183,27 @@ impl DataGroups {
                 }
             }
         };
-        let database = database.clone();
-        let request = if own {
-            Request::QueryOwn {
-                group,
-                database,
-                queries,
-                read,
-            }
-        } else {
-            Request::Query {
-                group,
-                database,
-                queries,
-                read,
-            }
-        };
-        // Box the large forwarding future, so that it does not enlarge the future of every local read.
+        let request = request(queries);
         let forwarded = Box::pin(self.forward_read(group, &request, deadline, fallback));
-        let (results, node, bookmark) = match forwarded.await? {
-            (Response::Rows(results), node) => (results, node, None),
-            (Response::SessionRows(results, bookmark), node) => (results, node, Some(bookmark)),
-            _ => return Err(DataError::Unavailable(group)),
-        };
-        Ok(QueryResponse {
-            results,
-            node,
-            bookmark,
-        })
+        let (response, node) = forwarded.await?;
+        query_response(response, node).ok_or(DataError::Unavailable(group))
+    }
+
+    /// The group's leader, if a read would wait long for this follower to apply the database's entries.
+    async fn leader_if_lagging(
+        &self,
+        replica: &Replica,
+        database: &DatabaseId,
+        read: ReadOptions,
+    ) -> Option<NodeId> {
+        if matches!(read.level, ReadLevel::None | ReadLevel::Session) {
+            return None;
+        }
+        let raft = &replica.group;
+        let queue = replica.machine.queue_of(database);
+        let backlog = raft.backlog_in(queue)?;
+        let leader = raft.leader().filter(|leader| *leader != self.0.node)?;
+        (!Box::pin(raft.clears_soon(queue, backlog)).await).then_some(leader)
     }
 
     /// Waits until this replica's copy of a database is as fresh as demanded.

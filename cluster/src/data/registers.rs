@@ -74,7 +74,7 @@ impl DataGroups {
     }
 
     /// Whether the local replica is running and has received all committed entries. It does not wait for databases to
-    /// apply them, so that one tenant's long entry cannot make the node unready.
+    /// apply them.
     pub(crate) async fn is_current(&self, group: GroupId, deadline: Instant) -> bool {
         self.register_here(group, "ready", deadline).await.is_ok()
     }

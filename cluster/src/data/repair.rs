@@ -32,8 +32,6 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// How long another replica may take to make a copy, plus the time that its size needs at the rate below.
 const COPY_TIMEOUT: Duration = Duration::from_secs(60);
 const COPY_BYTES_PER_SECOND: u64 = 16 << 20;
-/// How long fetching a whole copy may take.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long one chunk of a copy may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -332,7 +330,6 @@ impl DataGroups {
         copied: &Copied,
     ) -> Result<TempCopy, String> {
         let bytes = copied.bytes;
-        let fetch_deadline = Instant::now() + FETCH_TIMEOUT;
         let groups = self.clone();
         let created = tokio::task::spawn_blocking(move || {
             let dir = &groups.0.options.dir;
@@ -347,11 +344,6 @@ impl DataGroups {
         let mut offset = 0;
         let mut sum = Xxh3::new();
         while offset < copied.bytes {
-            if Instant::now() > fetch_deadline {
-                return Err(format!(
-                    "only {offset} bytes were fetched in {FETCH_TIMEOUT:?}"
-                ));
-            }
             let deadline = Instant::now() + CHUNK_TIMEOUT;
             let chunk = self
                 .chunk(node, copied.token, offset, deadline)

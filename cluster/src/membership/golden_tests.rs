@@ -88,6 +88,7 @@ fn golden_membership_messages() {
         ("damage", Request::Damage),
         ("diverged", Request::Diverged),
         ("diverged-members", Request::DivergedMembers),
+        ("space-needed", Request::SpaceNeeded),
         (
             "peer-diverged",
             Request::PeerDiverged {
@@ -223,6 +224,7 @@ fn golden_membership_messages() {
             "diverged-names",
             Response::DivergedMembers(vec!["n3".into()]),
         ),
+        ("space-needed-bytes", Response::SpaceNeeded(Some(1 << 30))),
         ("done", Response::Done),
         ("joined", joined),
         ("elsewhere", Response::Redirect(known())),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::topology::Topology;
-use orama_proto::{NodeId, Timestamp};
+use orama_proto::{GroupId, NodeId, Timestamp};
 
 use super::core::Core;
 use super::wire::{Request, Response};
@@ -20,6 +20,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct Health {
     pub(super) free_bytes: Option<u64>,
+    pub(super) needed_bytes: Option<u64>,
     /// How far the member's clock is ahead of this node's. `None` without a response.
     pub(super) clock_ahead_ms: Option<i64>,
     /// Whether the member's metadata differs from this node's at the same log index.
@@ -35,20 +36,32 @@ pub(super) async fn gather(core: &Core, within: Duration) -> BTreeMap<NodeId, He
         if *node == core.node {
             let local = Health {
                 free_bytes: free_bytes(&core.disk),
+                needed_bytes: space_needed(core),
                 clock_ahead_ms: Some(0),
                 metadata_differ: false,
             };
             return (*node, local);
         }
-        let (mut health, metadata_differ) =
-            tokio::join!(disk_and_clock(core, *node, within), async {
-                comparable.contains(node) && metadata_differs(core, *node, within).await
-            });
+        let (mut health, needed, metadata_differ) = tokio::join!(
+            disk_and_clock(core, *node, within),
+            core.call(*node, &Request::SpaceNeeded, within),
+            async { comparable.contains(node) && metadata_differs(core, *node, within).await }
+        );
         health.metadata_differ = metadata_differ;
+        if let Ok(Response::SpaceNeeded(bytes)) = needed {
+            health.needed_bytes = bytes;
+        }
         (*node, health)
     });
     let responses = futures::future::join_all(responses).await;
     responses.into_iter().collect()
+}
+
+/// The free disk space that this node's replicas need to catch up, while it has less.
+pub(super) fn space_needed(core: &Core) -> Option<u64> {
+    let ids = (0..=core.meta.topology().data_groups).map(GroupId);
+    let needs = ids.filter_map(|id| core.groups.get(id)?.space_needed());
+    needs.reduce(u64::saturating_add)
 }
 
 async fn disk_and_clock(core: &Core, node: NodeId, within: Duration) -> Health {
@@ -61,7 +74,7 @@ async fn disk_and_clock(core: &Core, node: NodeId, within: Duration) -> Health {
             Health {
                 free_bytes,
                 clock_ahead_ms: Some((now.0 as i64 - local_time as i64) / 1_000),
-                metadata_differ: false,
+                ..Health::default()
             }
         }
         _ => Health::default(),

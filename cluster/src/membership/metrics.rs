@@ -26,6 +26,8 @@ orama_proto::metrics! {
         pub(super) leaderless: IntGauge("orama_cluster_groups_without_leader"),
         /// Replicas on this node that are not usable, by defect: stopped, fenced or disk_full.
         pub(super) unusable: IntGaugeVec("orama_cluster_replicas_unusable", &["defect"]),
+        /// Free disk space that this node needs to catch up from snapshots, while it has less. Otherwise 0.
+        pub(super) space_needed: IntGauge("orama_cluster_space_needed_bytes"),
         /// 1 while most of this node's links to members flap or lose packets.
         pub(super) unstable: IntGauge("orama_cluster_node_unstable"),
         /// 1 while this node has made no progress for 3 s or is impaired, by cause.

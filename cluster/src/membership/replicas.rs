@@ -268,6 +268,10 @@ fn update_metrics(core: &Core) {
     core.metrics.operators.set(gauge(operators));
     let leaked_keys = core.meta.most_leaked_keys();
     core.metrics.leaked_keys.set(gauge(leaked_keys));
+    let needed = super::health::space_needed(core).unwrap_or(0);
+    core.metrics
+        .space_needed
+        .set(i64::try_from(needed).unwrap_or(i64::MAX));
     let faults = Vec::from_iter(ids.iter().filter_map(|id| reports::own_fault(core, *id)));
     for defect in ReplicaDefect::FAULTS {
         let count = faults.iter().filter(|fault| **fault == defect).count();

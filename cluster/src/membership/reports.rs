@@ -46,7 +46,7 @@ async fn report(core: &Core, id: GroupId, group: &Group, patience: Duration) -> 
     let mut report = ReplicaReport::new(progress);
     let view = group.view();
     report.is_leader = view.leader == Some(core.node) && !view.stopped;
-    report.is_disk_full = !group.has_disk_space();
+    report.is_disk_full = group.lacks_disk_space();
     report.applied = group.applied_index();
     report.snapshot = group.snapshot_index();
     if id == GroupId::META {
@@ -90,7 +90,7 @@ pub(super) fn own_fault(core: &Core, id: GroupId) -> Option<ReplicaDefect> {
                 Progress::Applied
             };
             let mut report = ReplicaReport::new(progress);
-            report.is_disk_full = !group.has_disk_space();
+            report.is_disk_full = group.lacks_disk_space();
             report.inventory.fenced = core.data.fenced(id);
             report
         }

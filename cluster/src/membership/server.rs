@@ -163,6 +163,9 @@ impl MembershipServer {
                 Ok(Response::ErasureOverdue(core.erasure.overdue()))
             }
             (Request::Network, Some(core)) => Ok(network_health::own(&core, &self.mesh)),
+            (Request::SpaceNeeded, Some(core)) => {
+                Ok(Response::SpaceNeeded(super::health::space_needed(&core)))
+            }
             (Request::Health, Some(core)) => Ok(Response::Health {
                 free_bytes: free_bytes(&core.disk),
                 now: Timestamp::of_machine(),

@@ -230,6 +230,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
             machine: location.machine,
             load: None,
             free_bytes: health.free_bytes,
+            needed_bytes: health.needed_bytes,
             clock_ahead_ms: health.clock_ahead_ms,
             metadata_differ: health.metadata_differ,
             fault: faults.remove(&m.id),

@@ -122,6 +122,8 @@ pub(super) enum Request {
     DivergedMembers,
     /// Passes on another node's announcement that it has diverged.
     PeerDiverged { id: NodeId, node: DivergedNode },
+    /// Requests the free disk space that the member lacks for the snapshots of its leaders.
+    SpaceNeeded,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,6 +166,7 @@ pub(super) enum Response {
     Histories(BTreeMap<GroupId, HistoryStarts>),
     Damage(DamageReport),
     DivergedMembers(Vec<String>),
+    SpaceNeeded(Option<u64>),
 }
 
 #[cfg(test)]

@@ -94,6 +94,9 @@ pub struct ClusterNode {
     /// The free bytes on the node's data disk, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,
+    /// The free bytes that the node needs to catch up from snapshots, while it has fewer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needed_bytes: Option<u64>,
     /// Clock skew: how many milliseconds the node's clock is ahead of the responding node's, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,

@@ -98,6 +98,12 @@ impl Verdict {
             .filter(|n| !has_disk_space(n))
             .map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
+        problems.extend(
+            nodes
+                .iter()
+                .filter_map(lacks_room)
+                .map(|text| (text, Cause::Disk)),
+        );
         problems.extend(faults(status).map(|text| (text, Cause::NoProgress)));
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
         problems.extend(network(status).map(|text| (text, Cause::Network)));
@@ -361,6 +367,15 @@ fn leaderless(status: &ClusterStatus) -> Option<String> {
 fn has_disk_space(node: &ClusterNode) -> bool {
     node.free_bytes
         .is_none_or(|free| free >= DISK_RESERVED_BYTES)
+}
+
+fn lacks_room(node: &ClusterNode) -> Option<String> {
+    let needed = node.needed_bytes?.div_ceil(1 << 20);
+    let free = node.free_bytes? >> 20;
+    Some(format!(
+        "{} cannot catch up: it needs {needed} MiB of free disk space for a snapshot, and has {free} MiB",
+        node.name
+    ))
 }
 
 /// Reports clock skew large enough that nodes reject each other's tokens.

@@ -19,6 +19,7 @@ fn node(n: u8, state: &str) -> ClusterNode {
         load: Some(LoadReport::default()),
         free_bytes: None,
         clock_ahead_ms: None,
+        needed_bytes: None,
         metadata_differ: false,
         fault: None,
         erasure_overdue: Vec::new(),

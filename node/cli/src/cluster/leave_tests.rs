@@ -26,6 +26,7 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         load: None,
         free_bytes: None,
         clock_ahead_ms: None,
+        needed_bytes: None,
         metadata_differ: false,
         fault: None,
         erasure_overdue: Vec::new(),

@@ -40,6 +40,9 @@ async fn unfinished_entry_limits_snapshots_and_survives_an_apply_failure() {
     assert!(follower.group.confirm(short_deadline()).await.is_err());
     assert_eq!(follower.group.behind_in(FREE_QUEUE), 0);
     assert!(follower.group.behind_in(BLOCKED_QUEUE) > 0);
+    assert_eq!(follower.group.backlog_in(FREE_QUEUE), None);
+    let backlog = follower.group.backlog_in(BLOCKED_QUEUE).unwrap();
+    assert!(!follower.group.clears_soon(BLOCKED_QUEUE, backlog).await);
     assert_eq!(follower.group.view().applied, blocked_index - 1);
 
     let raft = &follower.group.inner.raft;
