@@ -5,6 +5,7 @@ mod alerts;
 mod audit;
 mod backup;
 mod basics;
+mod catching_up;
 mod committed_messages;
 mod data_groups;
 mod data_keys;
