@@ -135,7 +135,7 @@ async fn become_member(
     tasks.spawn(health::run(Arc::clone(core)));
     tasks.spawn(network_health::run(Arc::clone(core), mesh.clone()));
     tasks.spawn(staleness::run(Arc::clone(core), owners.confirmed_at));
-    core.meta.resync().watch_for_pauses().map_err(storage)?;
+    core.meta.resync().watch_for_pauses(true).map_err(storage)?;
     let progress = Arc::clone(&core.progress);
     let is_behind = move || progress.is_metadata_behind();
     tasks.spawn(

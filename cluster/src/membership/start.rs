@@ -130,7 +130,11 @@ pub(super) async fn start_in(
     };
     let started = match (mesh.clone(), options.links) {
         (Some(mesh), Some(links)) => networked::start(starting, mesh, links).await,
-        _ => single_node::start(starting).await,
+        _ => single_node::start(starting).await.and_then(|cluster| {
+            let resync = cluster.meta().resync();
+            resync.watch_for_pauses(false).map_err(storage)?;
+            Ok(cluster)
+        }),
     };
     let started = started.and_then(|cluster| {
         backup_age::register(&cluster.core, registry).map_err(metrics_error)?;

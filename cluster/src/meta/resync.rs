@@ -41,6 +41,8 @@ impl From<NotCaughtUp> for ApiError {
 pub struct Resync {
     /// In milliseconds since boot, or 0 if nothing ticks.
     last_tick: AtomicU64,
+    /// When the last pause was noticed, by the same clock.
+    woken_at: AtomicU64,
     /// The number of reasons to catch up so far, and how many of them are dealt with.
     requested: AtomicU64,
     completed: AtomicU64,
@@ -86,6 +88,16 @@ impl Resync {
                 || self.requested.load(Ordering::SeqCst) != self.completed.load(Ordering::SeqCst))
     }
 
+    /// Whether this process was stopped for seconds, and has woken within the last `period`.
+    pub fn was_paused_within(&self, period: Duration) -> bool {
+        let now = millis_since_boot();
+        // Timers may fire before the ticking thread runs.
+        let last_tick = self.last_tick.load(Ordering::SeqCst);
+        let woken_at = self.woken_at.load(Ordering::SeqCst);
+        last_tick != 0 && now > last_tick + PAUSE_MILLIS
+            || woken_at != 0 && Duration::from_millis(now.saturating_sub(woken_at)) <= period
+    }
+
     /// How often this node had to catch up.
     pub(crate) fn requests(&self) -> u64 {
         self.requested.load(Ordering::SeqCst)
@@ -105,15 +117,18 @@ impl Resync {
         self.removals.send_replace(());
     }
 
-    /// Starts the thread that notices pauses. It ends when `self` is dropped.
-    pub(crate) fn watch_for_pauses(self: &Arc<Self>) -> std::io::Result<()> {
+    /// Starts the thread that notices pauses. It ends when `self` is dropped. A node without peers misses nothing.
+    pub(crate) fn watch_for_pauses(self: &Arc<Self>, has_peers: bool) -> std::io::Result<()> {
         let weak = Arc::downgrade(self);
         let run = move || {
             while let Some(resync) = weak.upgrade() {
                 let now = millis_since_boot();
                 let last_tick = resync.last_tick.load(Ordering::SeqCst);
                 if last_tick != 0 && now > last_tick + PAUSE_MILLIS {
-                    resync.request();
+                    resync.woken_at.store(now, Ordering::SeqCst);
+                    if has_peers {
+                        resync.request();
+                    }
                 }
                 resync.last_tick.store(now, Ordering::SeqCst);
                 drop(resync);

@@ -356,6 +356,11 @@ impl Invoker {
             worker.took(outcome.duration);
             Ok(outcome)
         };
+        let is_queued = matches!(
+            request.kind,
+            InvocationKind::Event | InvocationKind::QueueBatch | InvocationKind::WorkflowStep
+        );
+        let queued_work_began = is_queued.then(std::time::Instant::now);
         let result = attempts
             .run(slot, |id, memory| attempt(id, memory, meter.take()))
             .await;
@@ -375,6 +380,13 @@ impl Invoker {
                 duration_ms: u64::try_from(response.took.as_millis()).unwrap_or(u64::MAX),
                 node: Arc::clone(self.router.name()),
             }),
+            // Its time and that of its calls may have run out meanwhile. With this error, its queue counts no attempt.
+            Err(Failure::Guest(_))
+                if queued_work_began.is_some_and(|at| self.catalog.was_paused_since(at)) =>
+            {
+                let message = "the node was paused while the function ran";
+                Err(ApiError::new(orama_proto::ErrorCode::ServiceUnavailable, message).after(1.0))
+            }
             Err(failure) => Err(self.client_error(failure, request)),
         }
     }

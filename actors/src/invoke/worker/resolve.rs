@@ -28,9 +28,18 @@ pub(crate) trait Catalog: Send + Sync + 'static {
 
     /// See [`MetaStore::confirm`]. The error message is only logged.
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Whether this node was paused after that time.
+    fn was_paused_since(&self, _: Instant) -> bool {
+        false
+    }
 }
 
 impl Catalog for MetaStore {
+    fn was_paused_since(&self, at: Instant) -> bool {
+        self.resync().was_paused_within(at.elapsed())
+    }
+
     fn resolve(
         &self,
         namespace: &Namespace,
