@@ -12,7 +12,7 @@ use crate::database::{api_error, check_query, read_failed, write_failed};
 use crate::errors::internal;
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Covers copying the whole database and replaying the writes after that copy.
+/// Covers copying a database of 1 GiB and replaying the writes after that copy.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
 /// A history that lacks less than this gets no warning.
 const SHORTFALL_MIN: Duration = Duration::from_secs(600);
@@ -45,7 +45,7 @@ impl Admin {
         query: SqlQuery,
     ) -> Result<Result<Rows, SqlError>, ApiError> {
         check_query(&query).map_err(|error| api_error(&error))?;
-        let deadline = Instant::now() + REPLAY_TIMEOUT;
+        let deadline = self.sql.deadline_by_size(REPLAY_TIMEOUT);
         let database = self.existing_database(namespace, deadline).await?;
         let histories = self.cluster.data().histories();
         let mut response = histories
@@ -61,7 +61,7 @@ impl Admin {
         namespace: &Namespace,
         at: Timestamp,
     ) -> Result<Export, ApiError> {
-        let deadline = Instant::now() + REPLAY_TIMEOUT;
+        let deadline = self.sql.deadline_by_size(REPLAY_TIMEOUT);
         let database = self.existing_database(namespace, deadline).await?;
         let histories = self.cluster.data().histories();
         let export = histories.export_at(&database, at, deadline).await;
@@ -76,7 +76,7 @@ impl Admin {
         at: Timestamp,
         tables: Vec<String>,
     ) -> Result<Timestamp, ApiError> {
-        let deadline = Instant::now() + REPLAY_TIMEOUT;
+        let deadline = self.sql.deadline_by_size(REPLAY_TIMEOUT);
         let database = self.existing_database(namespace, deadline).await?;
         let histories = self.cluster.data().histories();
         let limits = self.sql.limits_of(namespace);

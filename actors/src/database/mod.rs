@@ -62,7 +62,7 @@ use metrics::{Kind, Metrics};
 
 /// The size of a page of a database.
 pub(crate) const PAGE_BYTES: u64 = 4096;
-/// The timeout of copying a whole database.
+/// The timeout of copying a database of 1 GiB.
 pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Extra time after the deadline to wait for the database's own error, which says whether a write may have happened.
 const DEADLINE_GRACE: Duration = Duration::from_millis(500);
@@ -295,12 +295,18 @@ impl Sql {
         self.copy(caller, true).await
     }
 
+    /// The deadline of work on a whole database, which may take `per_gib` for each GiB of the largest allowed size.
+    pub(crate) fn deadline_by_size(&self, per_gib: Duration) -> Instant {
+        let gib = u32::try_from(self.max_bytes().div_ceil(1 << 30)).unwrap_or(u32::MAX);
+        Instant::now() + per_gib * gib
+    }
+
     async fn copy(
         &self,
         caller: SqlCaller<'_>,
         with_platform_tables: bool,
     ) -> Result<Export, SqlError> {
-        let deadline = Instant::now() + EXPORT_TIMEOUT;
+        let deadline = self.deadline_by_size(EXPORT_TIMEOUT);
         let database = self.database(caller.namespace, deadline).await?;
         let export = self
             .0

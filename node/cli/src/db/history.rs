@@ -79,6 +79,7 @@ pub(super) async fn restore(app: &mut App, client: &Client, args: DbRestoreArgs)
         tables: Some(args.tables).filter(|tables| !tables.is_empty()),
     };
     let dropped = preview(app, client, &body, args.ignore_cascades).await?;
+    warn_of_pause(app, client).await?;
     let question = format!("Restore {subject} of {location} to {at}?");
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
 
@@ -119,6 +120,28 @@ fn describe_tables(tables: &[String]) -> String {
         [table] => format!("table {}", printable(table)),
         tables => format!("tables {}", printable(&tables.join(", "))),
     }
+}
+
+/// A restore writes a new file, however small its tables are.
+async fn warn_of_pause(app: &mut App, client: &Client) -> Result<()> {
+    const NOTICEABLE_MIB: u64 = 128;
+    #[derive(serde::Deserialize)]
+    struct Size {
+        page_count: u64,
+    }
+    let sizes: Vec<Size> =
+        super::select(client, &super::Statement::plain("PRAGMA page_count")).await?;
+    // A page has 4 KiB.
+    let mib = sizes.iter().map(|it| it.page_count).sum::<u64>() / 256;
+    if mib >= NOTICEABLE_MIB {
+        app.out.warn(format_args!(
+            "a restore rewrites all {mib} MiB of the database, which serves nothing meanwhile: expect {} to {} s. A small \
+             table comes back without a pause by `db export --at TIME` and `db import --table NAME --replace`",
+            mib / 128,
+            mib / 32
+        ));
+    }
+    Ok(())
 }
 
 /// Warns of a restore's side effects, and returns the tables that it drops.
