@@ -65,6 +65,8 @@ impl HolderKind {
 struct Shared {
     total: usize,
     used: AtomicUsize,
+    /// The part of `used` that stands for the metadata, which nobody can wait for.
+    metadata: AtomicUsize,
     /// The part of `used` that idle instances hold.
     idle: AtomicUsize,
     /// The part of `used` that waiting instances hold.
@@ -85,6 +87,11 @@ impl Shared {
     fn held(&self) -> usize {
         let idle = self.idle.load(Ordering::SeqCst);
         self.used.load(Ordering::SeqCst).saturating_sub(idle)
+    }
+
+    fn available(&self) -> usize {
+        self.total
+            .saturating_sub(self.metadata.load(Ordering::Relaxed))
     }
 
     fn release(&self, bytes: usize) {
@@ -115,6 +122,7 @@ impl MemoryBudget {
         let shared = Arc::new(Shared {
             total,
             used: AtomicUsize::new(0),
+            metadata: AtomicUsize::new(0),
             idle: AtomicUsize::new(0),
             resting: AtomicUsize::new(0),
             resting_buffers: AtomicUsize::new(0),
@@ -145,6 +153,36 @@ impl MemoryBudget {
         )?;
         limit.set(gauge(budget.shared.connections_max()));
         Ok(Arc::new(budget))
+    }
+
+    pub(crate) fn total(&self) -> usize {
+        self.shared.total
+    }
+
+    /// Takes memory for the metadata out of the budget, but never more than half of it.
+    pub(crate) fn set_metadata_bytes(&self, bytes: usize) {
+        let shared = &self.shared;
+        let bytes = bytes.min(shared.total / 2);
+        let before = shared.metadata.swap(bytes, Ordering::SeqCst);
+        shared
+            .used
+            .fetch_add(bytes.saturating_sub(before), Ordering::SeqCst);
+        shared.release(before.saturating_sub(bytes));
+    }
+
+    /// Waits for a compiler's memory. It gets only what fits beside the bodies of requests, because those of deploys
+    /// stay until they are compiled. Also returns the size of those bodies, if they have lowered the reservation.
+    pub(crate) async fn wait_for_compiler(&self, bytes: usize) -> (Reservation, usize) {
+        let compilers = &self.compilers;
+        let _first = compilers.wait_queue.lock().await;
+        let attempt = || {
+            let bodies = self.bodies.used.load(Ordering::Relaxed);
+            let fitting = self.shared.available().saturating_sub(bodies) / 3 * 2;
+            let reserved = compilers.reserve(bytes.min(fitting))?;
+            let is_lowered = reserved.bytes() == fitting;
+            Some((reserved, if is_lowered { bodies } else { 0 }))
+        };
+        compilers.retry_when_freed(attempt).await
     }
 
     /// A new holder, for a namespace or anything else that runs functions.
@@ -183,7 +221,7 @@ impl Holder {
     /// Reserves memory for new work, if it is free now. The size is capped at five eighths of the budget, so that a
     /// large function can still start on a small, mostly idle node.
     pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        let bytes = bytes.min(self.shared.total / 8 * 5);
+        let bytes = bytes.min(self.shared.available() / 8 * 5);
         self.take(bytes, Demand::Start)
             .then(|| Reservation::new(self, bytes))
     }
@@ -435,7 +473,11 @@ impl Collector for ReservedCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let mut functions = self.shared.held();
+        let metadata = self.shared.metadata.load(Ordering::Relaxed);
+        self.gauges
+            .with_label_values(&["metadata"])
+            .set(gauge(metadata));
+        let mut functions = self.shared.held().saturating_sub(metadata);
         let set = |kind: HolderKind, bytes| {
             let series = self.gauges.with_label_values(&[kind.label()]);
             series.set(gauge(bytes));

@@ -12,7 +12,6 @@
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,7 +32,7 @@ use super::compiler_process::{
 use super::engine::Tuning;
 use super::error::ModuleError;
 use super::snapshot::{self, Frame, StartUp};
-use crate::budget::{Holder, Reservation};
+use crate::budget::{MemoryBudget, Reservation};
 
 /// How long a compilation may take. It is longer than its CPU time, since a busy node gives it only a part of a CPU.
 const COMPILE_WAIT: Duration = Duration::from_secs(360);
@@ -105,7 +104,7 @@ impl Compiler {
         program: &Program,
         start_up: StartUp,
         seed: u64,
-        memory: &Arc<Holder>,
+        memory: &MemoryBudget,
     ) -> Result<Vec<Frame>, ModuleError> {
         match self {
             Self::InProcess => snapshot::suspend(&wasm, program, start_up, seed)
@@ -130,7 +129,7 @@ impl Compiler {
         &self,
         engine: &Engine,
         wasm: Bytes,
-        memory: &Arc<Holder>,
+        memory: &MemoryBudget,
     ) -> Result<MachineCode, ModuleError> {
         match self {
             Self::Child(program, tuning @ Tuning::FastCode)
@@ -157,7 +156,7 @@ impl Compiler {
         engine: &Engine,
         wasm: Bytes,
         functions: &[u8],
-        memory: &Arc<Holder>,
+        memory: &MemoryBudget,
     ) -> Result<MachineCode, ModuleError> {
         let (code, _memory) = match self {
             Self::InProcess => {
@@ -208,7 +207,7 @@ async fn with_memory(
     task: &Task,
     preamble: &[u8],
     wasm: &[u8],
-    memory: &Arc<Holder>,
+    memory: &MemoryBudget,
 ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
     let most = CpuShares::for_this_machine().threads;
     let mut threads = if test_wrapper().is_some() {
@@ -221,8 +220,9 @@ async fn with_memory(
     let task = serde_json::to_string(task).map_err(failed)?;
     let tuning = serde_json::to_string(&tuning).map_err(failed)?;
     loop {
-        let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(wanted_bytes)).await else {
-            memory.count_rejection();
+        let waiting = memory.wait_for_compiler(wanted_bytes);
+        let Ok((reserved, held_by_bodies)) = timeout(MEMORY_TIMEOUT, waiting).await else {
+            memory.compilers.count_rejection();
             return Err(ModuleError::NoMemory);
         };
         let untouched = UNTOUCHED + UNTOUCHED_PER_THREAD * threads.total();
@@ -239,7 +239,10 @@ async fn with_memory(
                 threads = threads.without_borrowed();
                 wanted_bytes = MEMORY_LIMIT;
             }
-            Err(ModuleError::NoMemory) => return Err(too_costly(reserved.bytes())),
+            // With the memory of other requests, it might have compiled.
+            Err(ModuleError::NoMemory) if held_by_bodies <= wasm.len() + MIB => {
+                return Err(too_costly(reserved.bytes()));
+            }
             Err(error) => return Err(error),
         }
     }

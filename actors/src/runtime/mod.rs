@@ -188,7 +188,7 @@ impl Runtime {
             cache,
             host_functions,
             options.module_limits,
-            Arc::clone(&options.memory.compilers),
+            Arc::clone(&options.memory),
             metrics.clone(),
         )?;
         let modules = Arc::new(modules);

@@ -35,7 +35,7 @@ use super::prepared::PreparedModule;
 use super::script::{Bundle, Engines};
 use super::snapshot;
 use super::validate;
-use crate::budget::Holder;
+use crate::budget::MemoryBudget;
 use crate::keyed_semaphore::KeyedSemaphore;
 use compiler_queue::CompilerQueue;
 pub(crate) use compiler_queue::CountGuard;
@@ -86,7 +86,7 @@ pub(crate) struct Modules {
     sharing: OnceLock<Sharing>,
     metrics: Arc<Metrics>,
     /// The budget for the compiler's processes.
-    memory: Arc<Holder>,
+    memory: Arc<MemoryBudget>,
     pub(super) loaded: LoadedModules,
     /// Modules that are being loaded. The task that loads one holds its lock.
     load_locks: KeyedSemaphore<ContentId>,
@@ -103,7 +103,7 @@ impl Modules {
         cache: Cache,
         host_functions: ImportTable,
         limits: ModuleLimits,
-        memory: Arc<Holder>,
+        memory: Arc<MemoryBudget>,
         metrics: Arc<Metrics>,
     ) -> Result<Self, RuntimeError> {
         let imports = Imports::new(host_functions);

@@ -25,8 +25,12 @@ impl Modules {
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let engine = self.engine_of(cid, &bundle, compile).await?;
         blocking(move || {
-            let state =
-                script::state_after_top_level(&engine.module, &bundle, &self.imports, &self.memory);
+            let state = script::state_after_top_level(
+                &engine.module,
+                &bundle,
+                &self.imports,
+                &self.memory.compilers,
+            );
             let state = block_on(state)??;
             self.keep(&cid, &state.into(), CodeMetadata::default(), now)
         })
