@@ -31,7 +31,7 @@ pub use live::{LiveError, LiveState};
 pub use membership::{
     Cluster, ClusterError, ClusterOptions, Divergence, LinkOptions, OperationError, Seed,
 };
-pub use meta::{MetaStore, NamespaceEntry, ProposeError, Resync};
+pub use meta::{MetaStore, NamespaceEntry, ProposeError, Resync, SizeLimits};
 pub use orama_mesh::{
     self as mesh, CallError, Callers, Declined, Handler, Incoming, Lane, Mesh, Rpc, Service, rpc,
 };

@@ -17,6 +17,12 @@ use crate::{ContentId, GroupId, Namespace, SecretName, Timestamp};
 
 /// Version of the records in a backup.
 pub const BACKUP_VERSION: u8 = 1;
+
+/// Reads a record of a backup, which may be as large as a namespace's metadata.
+pub fn decode_record<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError> {
+    record::decode_at_most::<T, { crate::limits::BACKUP_RECORD_MAX_BYTES }>(BACKUP_VERSION, bytes)
+}
+
 /// Version of a [`Manifest`], which is followed by the chunks of the platform's database. Releases before 0.3.13 cannot
 /// read it, which keeps them from pruning chunks that they do not know.
 const MANIFEST_VERSION: u8 = 3;

@@ -119,8 +119,8 @@ pub const OPEN_TOPICS_PER_NAMESPACE: usize = 50;
 /// Most OIDC providers of a namespace. Each counts as one of its settings.
 pub const ISSUERS_PER_NAMESPACE: usize = 8;
 
-/// Most bytes of functions, secrets and triggers of a namespace in a backup.
-pub const BACKUP_RECORD_MAX_BYTES: usize = 32 * MIB;
+/// Most bytes of a record in a backup. It is more than the limits on the numbers of versions and secrets allow.
+pub const BACKUP_RECORD_MAX_BYTES: usize = 16 * 1024 * MIB;
 
 /// Records that a query of logs returns by default.
 pub const LOGS_DEFAULT: usize = 50;

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use orama_cluster::{BlobError, Export};
 use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord};
-use orama_proto::limits::BACKUP_RECORD_MAX_BYTES;
 use orama_proto::sealed::WrappedKey;
-use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, record};
+use orama_proto::{ApiError, ContentId, Namespace, record};
 
 use super::Admin;
 use super::backup_credentials::BackupCredentials;
@@ -110,20 +109,8 @@ fn replace_data_key(
 }
 
 fn encode<T: serde::Serialize>(value: &T) -> Result<Vec<u8>, ApiError> {
-    let bytes = record::encode(BACKUP_VERSION, value)
-        .map_err(|error| errors::unexpected(&format!("a backup's record: {error}")))?;
-    if bytes.len() > BACKUP_RECORD_MAX_BYTES {
-        Err(ApiError::new(
-            ErrorCode::PayloadTooLarge,
-            format!(
-                "functions and secrets of the namespace have {} bytes, a backup takes {BACKUP_RECORD_MAX_BYTES}; \
-                 delete versions of functions that are not needed",
-                bytes.len()
-            ),
-        ))
-    } else {
-        Ok(bytes)
-    }
+    record::encode(BACKUP_VERSION, value)
+        .map_err(|error| errors::unexpected(&format!("a backup's record: {error}")))
 }
 
 #[cfg(test)]

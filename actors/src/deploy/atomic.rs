@@ -135,14 +135,18 @@ impl Deployer {
             versions.push(command);
         }
         self.check_deletions(&classes).await?;
-        if versions.is_empty() || dry_run {
-            return Ok((AtomicDeployment::default(), unchanged));
-        }
+        let is_empty = versions.is_empty();
         let command = MetaCommand::PublishTogether {
             namespace: namespace.clone(),
             expected,
             versions,
         };
+        if is_empty || dry_run {
+            self.meta
+                .check_size(&command)
+                .map_err(crate::errors::propose)?;
+            return Ok((AtomicDeployment::default(), unchanged));
+        }
         let published = self.publish_prepared(request_id, &preparations, classes, command, &voters);
         Ok((published.await?, unchanged))
     }

@@ -3,6 +3,7 @@
 //! A change is visible on all reachable nodes before it is acknowledged. A read uses this node's copy, and contacts the
 //! leader only if an entry is missing there.
 
+pub(crate) mod memory;
 mod namespace_flag;
 mod provenance;
 pub(crate) mod record_start;

@@ -22,6 +22,7 @@ use crate::invoke::BodyMemory;
 use crate::invoke::router::Router;
 use crate::last_uses::LastUses;
 use crate::metadata::Metadata;
+use crate::metadata::memory::MetadataMemory;
 use crate::outbound::{Egress, Outbound};
 use crate::secrets::MasterKeys;
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
@@ -44,6 +45,7 @@ pub(super) struct Base {
     pub(super) outbound: Arc<Outbound>,
     pub(super) uses: Arc<LastUses>,
     pub(super) budget: Arc<MemoryBudget>,
+    pub(super) metadata_memory: MetadataMemory,
     pub(super) blobs: BlobNet,
     pub(super) bodies: Arc<BodyMemory>,
 }
@@ -94,6 +96,8 @@ impl Base {
         let uses = Arc::new(LastUses::default());
         let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
         let budget = MemoryBudget::register(memory, registry)?;
+        let metadata_memory =
+            MetadataMemory::new(&meta, &budget, options.metadata_max_bytes, registry)?;
         let blobs = BlobNet::start(blobs, cluster.clone(), registry)?;
         let bodies =
             BodyMemory::register("requests", options.body_memory_bytes, &budget, registry)?;
@@ -112,6 +116,7 @@ impl Base {
             outbound,
             uses,
             budget,
+            metadata_memory,
             blobs,
             bodies,
         })

@@ -55,6 +55,7 @@ impl Platform {
             tokio::spawn(record_starts).abort_handle(),
             tokio::spawn(eraser.run()).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
+            tokio::spawn(services.metadata_memory.clone().run()).abort_handle(),
             tokio::spawn(idle_instances).abort_handle(),
             tokio::spawn(crate::runtime::keep_heaps_trimmed()).abort_handle(),
             tokio::spawn(Arc::clone(&services.audit).run()).abort_handle(),

@@ -50,6 +50,7 @@ use crate::storage::Storage;
 struct Services {
     cluster: Cluster,
     meta: Metadata,
+    metadata_memory: crate::metadata::memory::MetadataMemory,
     metering: Metering,
     invoker: Arc<Invoker>,
     deployer: Arc<Deployer>,
@@ -87,6 +88,11 @@ impl Platform {
 
     pub fn meta(&self) -> &Metadata {
         &self.0.meta
+    }
+
+    /// The size of the largest metadata of a namespace that this node has the memory to restore.
+    pub fn restore_max_bytes(&self) -> usize {
+        self.0.metadata_memory.restore_max_bytes()
     }
 
     pub fn metering(&self) -> &Metering {

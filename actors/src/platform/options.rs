@@ -38,6 +38,8 @@ pub struct PlatformOptions {
     pub module_memory: u64,
     /// The size limit of a namespace's database, counted in pages of 4 KiB.
     pub database_max_bytes: u64,
+    /// The size limit of the versions, secrets and triggers of a namespace.
+    pub metadata_max_bytes: u64,
     /// The size limit of all files of a namespace.
     pub storage_max_bytes: u64,
     /// Addresses that functions may reach besides the public Internet.

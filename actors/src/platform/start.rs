@@ -158,6 +158,7 @@ impl Services {
         Ok(Self {
             cluster: base.cluster.clone(),
             meta: base.meta.clone(),
+            metadata_memory: base.metadata_memory.clone(),
             metering: base.metering.clone(),
             invoker,
             deployer,

@@ -133,6 +133,7 @@ impl Node {
             body_memory_bytes: orama_proto::limits::BODY_MEMORY_BYTES,
             warm_memory: 16 << 20,
             module_memory: 256 << 20,
+            metadata_max_bytes: 16 << 20,
             database_max_bytes: orama_proto::limits::DATABASE_MAX_BYTES as u64,
             storage_max_bytes: 10 << 30,
             egress_allow: AllowRule::loopback().into(),

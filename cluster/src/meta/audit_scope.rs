@@ -81,6 +81,7 @@ impl MetaStore {
         request_id: &RequestId,
         command: MetaCommand,
     ) -> Result<MetaResponse, ProposeError> {
+        self.check_size(&command)?;
         let now = Timestamp::now();
         let scope = CURRENT.try_with(AuditScope::clone).ok();
         let draft = scope.as_ref().map(AuditScope::draft);

@@ -275,19 +275,41 @@ pub(super) fn deployed_function<'a>(
 /// Removes the oldest versions beyond the limit, except the running version. Pinned versions stay, and do not count.
 /// Aborted canaries go first, so that they do not displace the targets of a rollback.
 fn prune(function: &mut Function, pinned: &[u64], changes: &mut Vec<Change>) {
-    let is_unpinned = |version: &&u64| !pinned.contains(version);
-    while function.versions.keys().filter(is_unpinned).count() > limits::VERSIONS_KEPT {
-        let running = function.latest_active().map(|v| v.version);
-        let mut unpinned = function.versions.keys().filter(is_unpinned);
-        let aborted = unpinned
-            .clone()
-            .find(|v| function.versions[*v].is_aborted());
-        let oldest = aborted.or_else(|| unpinned.find(|v| Some(**v) != running));
-        let Some(removed) = oldest.copied().and_then(|v| function.versions.remove(&v)) else {
-            return;
-        };
+    while let Some(oldest) = oldest_beyond(function, pinned, limits::VERSIONS_KEPT)
+        && let Some(removed) = function.versions.remove(&oldest)
+    {
         remove_version(&removed, changes);
     }
+}
+
+fn oldest_beyond(function: &Function, pinned: &[u64], kept: usize) -> Option<u64> {
+    let mut unpinned = function.versions.keys().filter(|it| !pinned.contains(it));
+    unpinned.clone().nth(kept)?;
+    let running = function.latest_active().map(|v| v.version);
+    let aborted = unpinned
+        .clone()
+        .find(|v| function.versions[*v].is_aborted());
+    aborted
+        .or_else(|| unpinned.find(|v| Some(**v) != running))
+        .copied()
+}
+
+fn pinned_versions(contents: &NamespaceContents, name: &FunctionName) -> Vec<u64> {
+    let pins = contents.settings.keys().filter_map(pins::pinned);
+    Vec::from_iter(pins.filter_map(|(function, number)| (function == *name).then_some(number)))
+}
+
+pub(super) fn pruned_by_next_version<'a>(
+    contents: &'a NamespaceContents,
+    name: &FunctionName,
+) -> Option<&'a FunctionVersion> {
+    let function = contents.functions.get(name)?;
+    let oldest = oldest_beyond(
+        function,
+        &pinned_versions(contents, name),
+        limits::VERSIONS_KEPT - 1,
+    )?;
+    function.versions.get(&oldest).map(Arc::as_ref)
 }
 
 pub(super) fn remove_version(removed: &FunctionVersion, changes: &mut Vec<Change>) {
@@ -317,6 +339,7 @@ pub(super) fn add_version(
         let key = keys::options(namespace, name, version.version);
         put(changes, key, &options)?;
     }
+    let pinned = pinned_versions(contents, name);
     let function = contents
         .functions
         .entry(name.clone())
@@ -328,12 +351,7 @@ pub(super) fn add_version(
     function
         .versions
         .insert(version.version, Arc::new(version.clone()));
-    let pinned = contents
-        .settings
-        .keys()
-        .filter_map(pins::pinned)
-        .filter_map(|(function_name, number)| (function_name == *name).then_some(number));
-    prune(function, &pinned.collect::<Vec<_>>(), changes);
+    prune(function, &pinned, changes);
     Ok(MetaResponse::Version(Box::new(version)))
 }
 

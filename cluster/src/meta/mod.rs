@@ -33,6 +33,7 @@ mod resync;
 mod revocations;
 mod sealed;
 mod silent_workers;
+mod size;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -52,6 +53,7 @@ pub use pins::pin_setting;
 pub use quotas::LimitedNamespace;
 pub use restore::{OFFLINE, PAUSED, PAUSED_IN_BACKUP, RESTORING};
 pub use resync::{NotCaughtUp, Resync};
+pub use size::SizeLimits;
 pub use store::MetaStore;
 
 /// A change failed, or its outcome is unknown.

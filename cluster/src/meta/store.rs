@@ -3,7 +3,7 @@
 #[cfg(test)]
 pub(super) mod standalone;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaResponse};
@@ -12,7 +12,7 @@ use orama_proto::{NodeId, RequestId, Timestamp, record};
 
 use super::catalog::Catalog;
 use super::machine::{MetaMachine, decode_response};
-use super::{ConfirmError, ProposeError, Resync, command_name};
+use super::{ConfirmError, ProposeError, Resync, SizeLimits, command_name};
 use orama_raft::{ENTRY_MAX_BYTES, Group, ProposeFault, ReadFault};
 
 /// Handle of the metadata group. Cheap to clone. Reads never leave local
@@ -22,6 +22,7 @@ pub struct MetaStore {
     group: Group,
     machine: Arc<MetaMachine>,
     resync: Arc<Resync>,
+    pub(super) size_limits: Arc<OnceLock<SizeLimits>>,
     /// Set if this store opened the groups itself, and so must shut them down.
     #[cfg(test)]
     owned_groups: Option<orama_raft::Groups>,
@@ -34,6 +35,7 @@ impl MetaStore {
             group,
             machine,
             resync: Arc::default(),
+            size_limits: Arc::default(),
             #[cfg(test)]
             owned_groups: None,
         }

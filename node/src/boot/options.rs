@@ -95,6 +95,7 @@ pub(super) fn platform_options(
         warm_memory: config.memory.warm,
         module_memory: config.memory.modules,
         database_max_bytes: config.settings.database_max_bytes,
+        metadata_max_bytes: config.settings.metadata_max_bytes,
         storage_max_bytes: config.settings.storage_max_bytes,
         egress_allow: std::mem::take(&mut config.egress_allow),
         egress_proxy: config.egress_proxy.take(),

@@ -183,6 +183,9 @@ settings! {
     // SQLite counts pages of 4 KiB with 32 bits; a new database has a few.
     database_max_bytes: flag("SIZE").default("1GiB") => u64,
         size(64 * KIB..=TIB, "must be a size from 64KiB to 1024GiB such as 1073741824, 512MiB or 2GiB");
+    /// Size limit of a namespace's function versions, secrets and triggers, which every node keeps in memory
+    metadata_max_bytes: flag("SIZE").default("16MiB") => u64,
+        size(64 * KIB..=4096 * MIB, "must be a size from 64KiB to 4GiB such as 16MiB");
     /// How far back a database can be restored, such as 6h or 7d; 0 turns point-in-time recovery off
     database_history_max_age: flag("TIME").default("24h") => Duration,
         duration(..=secs(365 * DAY), "must be 0, or a duration up to 365d such as 6h or 7d");

@@ -8,6 +8,7 @@ mod damaged_pages;
 mod directory;
 mod forget;
 mod generated;
+mod large_metadata;
 mod mock_s3;
 mod real_buckets;
 mod releases;

@@ -31,6 +31,7 @@ mod rate_limits;
 mod shutdown;
 mod signing;
 mod storage;
+mod strain;
 mod tenant_isolation;
 mod tenants;
 mod unknown_input;

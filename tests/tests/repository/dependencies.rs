@@ -112,7 +112,7 @@ const ACTORS: &str = "
     runtime: block_on budget keyed_semaphore tenant_limit
     errors: runtime
     hostfn: runtime
-    metadata: errors
+    metadata: budget errors
     instrumentation: block_on errors keyed_semaphore last_uses metadata
     admission: instrumentation runtime
     assets: budget errors hostfn keyed_semaphore media_type runtime

@@ -75,6 +75,7 @@ impl MetaStore {
             group,
             machine,
             resync: Arc::default(),
+            size_limits: Arc::default(),
             owned_groups: Some(groups),
         })
     }

@@ -216,7 +216,7 @@ impl Store {
         for id in ids {
             bytes.extend_from_slice(&self.get(*id, owner)?);
         }
-        record::decode(BACKUP_VERSION, &bytes).map_err(|error| unreadable(owner, &error))
+        orama_proto::backup::decode_record(&bytes).map_err(|error| unreadable(owner, &error))
     }
 
     /// Writes the manifest, which completes a backup. Returns the backup's name.
@@ -314,7 +314,7 @@ impl Store {
     /// count and total size of the chunks.
     ///
     /// # Errors
-    /// When there is a backup that is not `known`. A bucket has no lock, so one may have been added meanwhile.
+    /// When there is a backup that is not `known`. An older CLI ignores a bucket's lock, and may have added one.
     pub fn sweep(&self, needed: &BTreeSet<ChunkId>, known: &[String]) -> Result<(u64, u64)> {
         // Sync first, so that a power failure cannot bring back a manifest whose chunks are deleted.
         self.backend.sync(BACKUPS_DIR)?;

@@ -141,16 +141,10 @@ pub(super) async fn publish(
     let migrated = match source.filter(|it| it.dir.is_dir()).zip(migrations) {
         None => Vec::new(),
         Some((source, options)) => {
-            // Only the node knows whether the deploy conflicts with a canary, or a Worker with another site, and
-            // whether it would delete Durable Objects.
-            let needs_check = |it: &Project| {
-                it.manifest.spec.options.wrangler || !it.manifest.class_migrations.is_empty()
-            };
-            if involves_canary || projects.iter().any(needs_check) {
-                request.dry_run = true;
-                send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
-                request.dry_run = false;
-            }
+            // Migrations cannot be undone, and only the node knows whether it would accept the deploy.
+            request.dry_run = true;
+            send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
+            request.dry_run = false;
             migrate(app, &client, source, options).await?.names
         }
     };

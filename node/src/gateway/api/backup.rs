@@ -12,12 +12,12 @@ use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
 use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
-use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord};
+use orama_proto::backup::{NamespaceRecord, decode_record};
 use orama_proto::invocation::Principal;
-use orama_proto::limits::{ASSETS_MAX_BYTES, BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES};
+use orama_proto::limits::{ASSETS_MAX_BYTES, MIB, SQL_BODY_MAX_BYTES};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::sql::DatabaseId;
-use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, record};
+use orama_proto::{ApiError, ContentId, ErrorCode, Namespace};
 use serde::de::DeserializeOwned;
 
 use super::admin::message;
@@ -87,7 +87,7 @@ impl Api {
 
     pub(super) async fn restore_keys(&self, mut call: Call) -> HttpResult {
         let key = backup_key(&call)?;
-        let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
+        let body = call.read(MIB, "the record").await?;
         let wrapped: WrappedKey = decode(&body)?;
         self.reauthenticate(&call).await?;
         let request_id = &call.request_id;
@@ -97,7 +97,7 @@ impl Api {
     }
 
     pub(super) async fn restore_with_new_keys(&self, mut call: Call) -> HttpResult {
-        let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
+        let body = call.read(MIB, "the record").await?;
         let key_issuer: [u8; 32] = decode(&body)?;
         self.reauthenticate(&call).await?;
         let admin = self.platform.admin();
@@ -120,7 +120,16 @@ impl Api {
     pub(super) async fn restore_namespace(&self, mut call: Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let key = backup_key(&call)?;
-        let limit = BACKUP_RECORD_MAX_BYTES;
+        let limit = self.platform.restore_max_bytes();
+        if let Some(bytes) = body::content_length(call.request.headers()).filter(|it| *it > limit) {
+            return Err(ApiError::new(
+                ErrorCode::PayloadTooLarge,
+                format!(
+                    "the namespace's versions and secrets have {bytes} bytes, and this node has the memory for {limit}; \
+                     raise its --memory-limit"
+                ),
+            ));
+        }
         let (body, _share) = self
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
@@ -277,7 +286,7 @@ fn backup_key(call: &Call) -> Result<MasterKeys, ApiError> {
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    record::decode(BACKUP_VERSION, body)
+    decode_record(body)
         .map_err(|error| ApiError::validation(format!("the body is not a backup record: {error}")))
 }
 

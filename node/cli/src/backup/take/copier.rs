@@ -9,9 +9,9 @@ use std::path::Path;
 use bytesize::ByteSize;
 use orama_proto::api::kv_and_r2::PARTS_FLAG;
 use orama_proto::api::storage::FileList;
-use orama_proto::backup::{BACKUP_VERSION, ChunkId, NamespaceBackup, NamespaceRecord, StoredFile};
+use orama_proto::backup::{ChunkId, NamespaceBackup, NamespaceRecord, StoredFile, decode_record};
 use orama_proto::limits::{FILES_LISTED, OBJECT_BACKUP_MAX_SECS};
-use orama_proto::{Namespace, Timestamp, record};
+use orama_proto::{Namespace, Timestamp};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
@@ -340,9 +340,10 @@ impl Copier<'_> {
             .client
             .build_request(Method::GET, path, &[])?
             .header(KEY_HEADER, self.store.key().header()?);
-        let response = self.client.send(request).await?;
-        self.bytes_read += response.body.len() as u64;
-        record::decode(BACKUP_VERSION, &response.body)
-            .map_err(|error| self.client.bad_response(error.to_string()))
+        // It may be larger than any other response.
+        let mut body = Vec::new();
+        let saved = self.client.save(request, &mut body, "the record".as_ref());
+        self.bytes_read += saved.await?.0;
+        decode_record(&body).map_err(|error| self.client.bad_response(error.to_string()))
     }
 }
