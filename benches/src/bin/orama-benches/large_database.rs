@@ -1,6 +1,6 @@
-//! A backup, a point-in-time restore and the addition of a member, for one large database under writes.
+//! A backup, a point-in-time restore, a new member and a returning one, for one large database under writes.
 //!
-//! `LARGE_DATABASE_MB` (200) is the larger of two sizes. The run needs five times as much disk space.
+//! `LARGE_DATABASE_MB` (200) is the larger of two sizes. The run needs ten times as much disk space.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use orama_benches::nodes::start_cluster;
 use orama_proto::Timestamp;
-use orama_tests::cluster::{Cluster, Convergence};
+use orama_tests::cluster::Cluster;
 use orama_tests::sql::Database;
 use orama_tests::{Orama, Tenant, setting};
 use tokio::time::sleep;
@@ -30,7 +30,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut text = String::from(
         "## A large database\n\n\
          One node has a database with rows of 4 KB, and a client inserts a row every 20 ms. Disk is the peak \
-         growth of a data directory, as a multiple of the database. A second figure is the new member's.\n\n\
+         size of a data directory and its growth, as multiples of the database. A second figure is the other member's.\n\n\
          | Database | Operation | Time | Longest gap between writes | Peak memory, MiB | Peak disk |\n\
          |---|---|---|---|---|---|\n",
     );
@@ -76,22 +76,39 @@ async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
         observe(&processes(&cluster), &tenant, megabytes, restore).await,
     )?;
 
-    purge_log(&mut cluster).await?;
-    let tenant = cluster.node(0).client_for(&tenant);
+    purge_log(&mut cluster, &tenant).await?;
     let member = cluster.add_later();
-    cluster.spawn(member);
-    let nodes = processes(&cluster);
-    let join = catch_up(&mut cluster, member);
     row(
         "New member",
-        observe(&nodes, &tenant, megabytes, join).await,
+        feed(&mut cluster, member, &tenant, megabytes).await?,
     )?;
-    let sent = cluster
-        .node(0)
-        .metric("orama_raft_snapshot_bytes_total")
-        .await;
-    ensure!(sent > megabytes as f64 * 0.9e6, "no snapshot was sent");
+
+    cluster.stop(member).await;
+    purge_log(&mut cluster, &tenant).await?;
+    row(
+        "Returning member",
+        feed(&mut cluster, member, &tenant, megabytes).await?,
+    )?;
     Ok(())
+}
+
+/// Starts a member that needs a snapshot, and returns the cells of its row.
+async fn feed(
+    cluster: &mut Cluster,
+    member: usize,
+    tenant: &Tenant,
+    megabytes: u64,
+) -> anyhow::Result<String> {
+    let tenant = cluster.node(0).client_for(tenant);
+    cluster.spawn(member);
+    let nodes = processes(cluster);
+    let cells = observe(&nodes, &tenant, megabytes, catch_up(cluster, member)).await;
+    let sent = cluster.node(0).metric("orama_raft_snapshot_bytes_total");
+    ensure!(
+        sent.await > megabytes as f64 * 0.9e6,
+        "no snapshot was sent"
+    );
+    Ok(cells)
 }
 
 /// Waits until a starting member is less than a quarter of a second behind.
@@ -127,11 +144,11 @@ fn resident_kib(pid: u32) -> Option<u64> {
 
 /// Takes snapshots until the restore has left the Raft log, so that a new member needs a snapshot. Also deletes the
 /// history, to save disk space.
-async fn purge_log(cluster: &mut Cluster) -> anyhow::Result<()> {
+async fn purge_log(cluster: &mut Cluster, tenant: &Tenant) -> anyhow::Result<()> {
     restart(cluster, "1").await;
-    let neighbour = tenant_with_table(cluster, "neighbour").await?;
-    while cluster.node(0).metric("orama_sql_backups_total").await < 6.0 {
-        run(&neighbour, INSERT_ROW).await?;
+    let tenant = cluster.node(0).client_for(tenant);
+    while cluster.node(0).metric("orama_sql_backups_total").await < 4.0 {
+        run(&tenant, INSERT_ROW).await?;
         sleep(PAUSE).await;
     }
     let has_past_copy = |cluster: &Cluster| {
@@ -159,11 +176,6 @@ async fn restart(cluster: &mut Cluster, snapshot_every: &str) {
             .env("ORAMA_DATABASE_HISTORY_MAX_BYTES", "0")
     });
     cluster.start_node(0).await;
-    let alone = Convergence {
-        members: 1,
-        voters: 1,
-    };
-    cluster.converged(alone).await;
 }
 
 /// Runs an operation under writes, and returns the cells of its row.
@@ -195,18 +207,21 @@ async fn observe(
     };
     let sample = |(pid, dir): (u32, PathBuf)| async move {
         let mut memory = 0u64;
+        let mut peak = 0u64;
         let mut growth = 0u64;
         let mut lowest = u64::MAX;
         while took.get().is_none() {
             let disk = disk_bytes(&dir);
+            peak = disk.max(peak);
             // The previous operation's files may still exist at first.
             lowest = disk.min(lowest);
             growth = (disk - lowest).max(growth);
             memory = resident_kib(pid).unwrap_or(0).max(memory);
             sleep(PAUSE).await;
         }
-        let multiple = growth as f64 / 1e6 / megabytes as f64;
-        ((memory >> 10).to_string(), format!("{multiple:.2}"))
+        let [peak, growth] = [peak, growth].map(|bytes| bytes as f64 / 1e6 / megabytes as f64);
+        let disk = format!("{peak:.1} (+{growth:.1})");
+        ((memory >> 10).to_string(), disk)
     };
     let samples = futures::future::join_all(nodes.iter().cloned().map(sample));
     let (peaks, gap, ()) = tokio::join!(samples, write, operate);
