@@ -408,7 +408,39 @@ tests:
         values: 1x15
       - series: orama_disk_free_bytes{instance="mount"}
         values: 9000000000x15
+      - series: orama_cluster_space_needed_bytes{instance="mount"}
+        values: 10737418240x15
+      - series: orama_cluster_space_needed_bytes{instance="full"}
+        values: 0x15
+      - series: orama_metadata_bytes{instance="mount"}
+        values: 90x15
+      - series: orama_metadata_limit_bytes{instance="mount"}
+        values: 100x15
+      - series: orama_metadata_bytes{instance="full"}
+        values: 90x15
+      - series: orama_metadata_limit_bytes{instance="full"}
+        values: 200x15
     alert_rule_test:
+      - alertname: OramaMetadataNearLimit
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: mount}
+            exp_annotations:
+              runbook_url: docs/reference/memory.md#metadata
+              summary: "The metadata has 90% of its limit on mount"
+              description: >-
+                Deploys and new secrets of the largest namespaces are rejected first. Delete old versions, or give the
+                nodes more memory.
+      - alertname: OramaNoRoomToCatchUp
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: mount}
+            exp_annotations:
+              runbook_url: docs/operations/disk.md#a-member-without-room-to-catch-up
+              summary: "mount needs 10GiB of free disk space to catch up"
+              description: >-
+                Its groups tolerate one failure less, so do not stop another node. Expand its disk, or start it with
+                an empty data directory.
       - alertname: OramaReplicaStopped
         eval_time: 12m
         exp_alerts:

@@ -233,6 +233,16 @@ groups:
           description: >-
             File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
             deletion of a namespace. Expand the disk, or delete files and tables before then.
+      - alert: OramaNoRoomToCatchUp
+        expr: orama_cluster_space_needed_bytes > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          runbook_url: docs/operations/disk.md#a-member-without-room-to-catch-up
+          summary: "{{ $labels.instance }} needs {{ $value | humanize1024 }}B of free disk space to catch up"
+          description: >-
+            Its groups tolerate one failure less, so do not stop another node. Expand its disk, or start it with
+            an empty data directory.
       - alert: OramaMemberDiverged
         expr: >-
           max by (cluster_id) (orama_cluster_members_diverged * on (instance) group_left (cluster_id) orama:node) > 0
@@ -421,6 +431,16 @@ groups:
           description: >-
             Invocations are rejected or aborted for lack of memory. If `orama_memory_reserved_bytes` is near
             `orama_memory_budget_bytes`, add memory or a node. Otherwise one namespace has reached its share.
+      - alert: OramaMetadataNearLimit
+        expr: orama_metadata_bytes / orama_metadata_limit_bytes > 0.8
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          runbook_url: docs/reference/memory.md#metadata
+          summary: "The metadata has {{ $value | humanizePercentage }} of its limit on {{ $labels.instance }}"
+          description: >-
+            Deploys and new secrets of the largest namespaces are rejected first. Delete old versions, or give the
+            nodes more memory.
       - alert: OramaFunctionErrors
         expr: >-
           (sum by (cluster_id, function) (rate(orama_function_seconds_count{status="failed"}[10m])
