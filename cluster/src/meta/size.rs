@@ -47,6 +47,13 @@ fn trigger_bytes(source: &TriggerSource) -> usize {
     RECORD_BYTES + source.as_str().len()
 }
 
+fn is_rollback(command: &MetaCommand) -> bool {
+    match command {
+        MetaCommand::DeployFunctionWith { deploy, .. } => is_rollback(deploy),
+        _ => matches!(command, MetaCommand::RollbackFunction { .. }),
+    }
+}
+
 impl NamespaceContents {
     fn bytes(&self) -> usize {
         let versions = self.functions.values().flat_map(|it| it.versions.values());
@@ -158,8 +165,7 @@ impl Catalog {
         let share = (limits.total_bytes.saturating_sub(others) / 2).max(SHARE_MIN_BYTES);
         let limit = share.min(limits.namespace_bytes);
         // A rollback may be an emergency.
-        let is_rollback = matches!(command, MetaCommand::RollbackFunction { .. });
-        let allowed = if is_rollback {
+        let allowed = if is_rollback(command) {
             limit.saturating_mul(2)
         } else {
             limit
@@ -174,7 +180,7 @@ impl Catalog {
         };
         Err(MetaRejection::LimitReached {
             what: format!(
-                "bytes of the namespace's versions, secrets and triggers, which has {own} (delete old versions or secrets, or {remedy})"
+                "bytes of the namespace's versions, secrets and triggers, which have {own} and would grow by {growth} (delete old versions or secrets, or {remedy})"
             ),
             limit: limit as u64,
         })

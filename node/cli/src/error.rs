@@ -249,6 +249,9 @@ impl CliError {
                 401 | 403 => Exit::Auth,
                 404 => Exit::NotFound,
                 400 | 413 | 422 if failure.of_deploy => Exit::Rejected,
+                409 if failure.of_deploy && failure.message.contains("limit reached: ") => {
+                    Exit::Rejected
+                }
                 409 | 412 if failure.of_deploy => Exit::Conflict,
                 429 | 502 | 503 => Exit::Unavailable,
                 // A 504 without an error code comes from a proxy. A function timeout has a code and is an ordinary

@@ -43,14 +43,14 @@ async fn a_tenant_with_large_versions_is_refused_first_and_can_roll_back() {
     let manifest = format!("name: app\nenv:\n  DATA: {}\n", "d".repeat(64_000));
     for (name, text) in [
         ("app/function.yaml", manifest.as_str()),
-        ("app/index.js", "export default () => 1;"),
+        ("app/function.js", "export default () => 1;"),
         ("migrations/1.sql", "CREATE TABLE t(n);"),
     ] {
         let path = orama.home().join("project").join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
-    let refused = orama.run(&["deploy", "project"]).await;
+    let refused = orama.run(&["deploy", "project"]).await.expect_code(7);
     assert!(
         refused.stderr.contains("delete old versions"),
         "{refused:?}"
