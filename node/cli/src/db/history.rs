@@ -79,7 +79,7 @@ pub(super) async fn restore(app: &mut App, client: &Client, args: DbRestoreArgs)
         tables: Some(args.tables).filter(|tables| !tables.is_empty()),
     };
     let dropped = preview(app, client, &body, args.ignore_cascades).await?;
-    warn_of_pause(app, client).await?;
+    warn_of_pause(app, client).await;
     let question = format!("Restore {subject} of {location} to {at}?");
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
 
@@ -123,14 +123,16 @@ fn describe_tables(tables: &[String]) -> String {
 }
 
 /// A restore writes a new file, however small its tables are.
-async fn warn_of_pause(app: &mut App, client: &Client) -> Result<()> {
+async fn warn_of_pause(app: &mut App, client: &Client) {
     const NOTICEABLE_MIB: u64 = 128;
     #[derive(serde::Deserialize)]
     struct Size {
         page_count: u64,
     }
-    let sizes: Vec<Size> =
-        super::select(client, &super::Statement::plain("PRAGMA page_count")).await?;
+    let sizes =
+        super::select::<Vec<Size>>(client, &super::Statement::plain("PRAGMA page_count")).await;
+    // A database that cannot be read may be the reason for the restore.
+    let Ok(sizes) = sizes else { return };
     // A page has 4 KiB.
     let mib = sizes.iter().map(|it| it.page_count).sum::<u64>() / 256;
     if mib >= NOTICEABLE_MIB {
@@ -141,7 +143,6 @@ async fn warn_of_pause(app: &mut App, client: &Client) -> Result<()> {
             mib / 32
         ));
     }
-    Ok(())
 }
 
 /// Warns of a restore's side effects, and returns the tables that it drops.

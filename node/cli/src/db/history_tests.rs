@@ -69,8 +69,10 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
     let words = ["db", "restore", "--at", AT, "--table=a", &flag, "--yes"];
     let body = json!({"at": AT, "tables": ["a", name], "undo_at": AT}).to_string();
     let preview = (200, r#"{"dropped":[],"cascaded":[],"missing":[]}"#);
-    let outcome = run_mocked(&words, vec![preview, (200, &body)]).await;
+    let size = (200, r#"{"items":[{"page_count":524288}],"count":1}"#);
+    let outcome = run_mocked(&words, vec![preview, size, (200, &body)]).await;
     outcome.result.unwrap();
+    assert!(outcome.err.contains("all 2048 MiB"), "{}", outcome.err);
     let undo = format!(" db restore --at {AT} --table a --table='-it'\\''s $HOME'\n");
     assert!(outcome.out.ends_with(&undo), "{}", outcome.out);
     assert!(
