@@ -71,7 +71,6 @@ async fn a_member_without_room_for_a_snapshot_names_the_space_that_it_needs() {
     let options = Options {
         args: args.map(String::from).into(),
         small_disks: [(2, 400)].into_iter().collect(),
-        eager_readiness: true,
         ..Options::default()
     };
     let (mut cluster, tenant) = start(options).await;
@@ -85,19 +84,37 @@ async fn a_member_without_room_for_a_snapshot_names_the_space_that_it_needs() {
     }
     cluster.disk(2).leave_exactly(90);
     cluster.spawn(2);
-    cluster.node_mut(2).await_listening().await.unwrap();
+    // A node announces its addresses only when it is ready.
+    let address = eventually(async || {
+        let log = cluster.node(2).log();
+        let (_, rest) = log.rsplit_once(r#""metrics":""#).ok_or(log.clone())?;
+        Ok(rest.split('"').next().unwrap().to_owned())
+    })
+    .await;
+    let get = async |path: &str| {
+        reqwest::get(format!("http://{address}{path}"))
+            .await
+            .unwrap()
+    };
     eventually(async || {
         let status = cluster.operator(0).run(&["cluster", "status"]).await;
         let is_named = status.code != 0 && status.all().contains("n3 cannot catch up: it needs");
-        let needed = cluster.node(2).metric(NEEDED).await;
-        (is_named && needed > 80e6)
-            .then_some(())
-            .ok_or(status.all())
+        is_named.then_some(()).ok_or(status.all())
     })
     .await;
-    let log = cluster.node(2).log_tail();
+    eventually(async || {
+        let metrics = get("/metrics").await.text().await.unwrap();
+        let needed = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(NEEDED)?.trim().parse().ok());
+        (needed > Some(80e6))
+            .then_some(())
+            .ok_or(format!("{needed:?}"))
+    })
+    .await;
+    let log = cluster.node(2).log();
     assert!(log.contains("bytes of free disk space"), "{log}");
-    assert!(!cluster.node(2).is_ready().await);
+    assert_eq!(get("/readyz").await.status(), 503);
 
     cluster.disk(2).free();
     cluster.await_ready(2).await;

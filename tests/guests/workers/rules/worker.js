@@ -72,7 +72,7 @@ export default {
       case "NestedCall":
         return new Response(await invoke("app", job, "text"));
       case "ServiceCall":
-        return env.SELF.fetch(passedOn);
+        return env.SELF.fetch(passedOn, { signal: request.signal });
       case "ObjectCall": {
         const throughService = { method: "POST", body: JSON.stringify({ ...job, kind, isAwaited: true }) };
         const response =

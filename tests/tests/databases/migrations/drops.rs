@@ -70,8 +70,11 @@ async fn a_migration_loses_no_rows_of_another_table() {
     );
     project.rejects("21.sql, line 5: FOREIGN KEY").await;
 
-    // Without the comment, it would be 13.sql under a new name.
-    project.write("21.sql", &format!("{users}-- Again.\n"));
+    // Without the index, it would be 13.sql under a new name.
+    project.write(
+        "21.sql",
+        &format!("{users}CREATE INDEX again ON users(id);"),
+    );
     project
         .rejects("21.sql, line 2: DROP TABLE would delete or change rows of another table: orders")
         .await;
