@@ -87,7 +87,7 @@ async fn a_member_without_room_for_a_snapshot_names_the_space_that_it_needs() {
     // A node announces its addresses only when it is ready.
     let address = eventually(async || {
         let log = cluster.node(2).log();
-        let (_, rest) = log.rsplit_once(r#""metrics":""#).ok_or(log.clone())?;
+        let rest = log.split(r#""metrics":""#).nth(2).ok_or(log.clone())?;
         Ok(rest.split('"').next().unwrap().to_owned())
     })
     .await;

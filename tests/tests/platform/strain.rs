@@ -50,7 +50,9 @@ async fn a_tenant_with_large_versions_is_refused_first_and_can_roll_back() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
-    let refused = orama.run(&["deploy", "project"]).await.expect_code(7);
+    let one = orama.run(&["function", "deploy", "project/app"]).await;
+    one.expect_code(7);
+    let refused = orama.run(&["deploy", "project"]).await;
     assert!(
         refused.stderr.contains("delete old versions"),
         "{refused:?}"

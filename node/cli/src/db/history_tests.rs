@@ -83,7 +83,7 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
 
     for retryable in [true, false] {
         let body = json!({"error": {"message": "no", "retryable": retryable}}).to_string();
-        let failed = run_mocked(&words, vec![preview, (503, &body)]).await;
+        let failed = run_mocked(&words, vec![preview, size, (503, &body)]).await;
         let error = failed.result.unwrap_err().to_string();
         assert_eq!(error.contains("db history"), !retryable, "{error}");
     }
