@@ -42,7 +42,7 @@ const TIMED_RUNS: usize = 5;
 /// The input of the guest.
 const INPUT: &[u8] = b"{}";
 
-/// The program that runs.
+/// What a dry run executes.
 #[derive(Clone, Copy)]
 pub(super) struct Subject<'a> {
     pub(super) module: &'a PreparedModule,

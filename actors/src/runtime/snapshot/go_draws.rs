@@ -20,7 +20,7 @@ pub(super) struct Draw {
 }
 
 /// # Errors
-/// The program has such functions, but they cannot be located.
+/// The module has such functions, but they cannot be located.
 pub(super) fn find(wasm: &[u8], memory: &[u8]) -> Result<Vec<Draw>, String> {
     if memmem::find(memory, SOURCE.as_bytes()).is_none() {
         return Ok(Vec::new());
