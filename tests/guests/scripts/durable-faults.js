@@ -145,7 +145,8 @@ const flows = {
     ];
     const stored = await step.do("error", () => [new RangeError("kept")]);
     const lossy = [Number.NaN, new ArrayBuffer(1), new Blob(["a"]), { method() {} }];
-    for (const [at, value] of lossy.entries()) stored.push(await step.do(`lossy ${at}`, () => [value]).catch(() => "failed"));
+    for (const [at, value] of lossy.entries())
+      stored.push(await step.do(`lossy ${at}`, () => [value]).catch(() => "failed"));
     await step.sleep("replay", "200ms");
     const classes = errors.map((error) => [error instanceof OramaError, error instanceof NonRetryableError]);
     return { errors: errors.map(described), classes, stored };

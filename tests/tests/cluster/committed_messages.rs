@@ -18,7 +18,7 @@ export default {
   },
 };"#;
 
-/// Commits and publishes messages until it is cancelled, which a disconnect does not do to a script. A message is the
+/// Commits and publishes messages until it is cancelled. It streams, so that a disconnect does that. A message is the
 /// input's first byte and a counter in the letters a to p, such as `xaaaaab`.
 fn endless_sender() -> Vec<u8> {
     let ops = r#"{"ops":[{"kind":"exec","sql":"INSERT INTO sent VALUES ('#######')"}]}"#;
@@ -28,6 +28,8 @@ fn endless_sender() -> Vec<u8> {
         r#"(module
         (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
         (import "env" "exec_and_publish" (func $publish (param i32 i32 i32 i32 i32 i32) (result i64)))
+        (import "env" "set_http_response" (func $respond (param i32 i32 i32 i32 i32) (result i32)))
+        (import "env" "stream_http_response" (func $stream (param i32 i32) (result i32)))
         (memory (export "memory") 1)
         (data (i32.const 32) "chat")
         (data (i32.const 64) {ops:?})
@@ -36,6 +38,8 @@ fn endless_sender() -> Vec<u8> {
             (i32.store (i32.const 0) (i32.const {message}))
             (i32.store (i32.const 4) (i32.const 1))
             (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
+            (drop (call $respond (i32.const 200) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0)))
+            (drop (call $stream (i32.const 32) (i32.const 4)))
             (loop $messages
                 (local.set $digit (i32.const 0))
                 (loop $digits
@@ -66,7 +70,8 @@ async fn a_sender_who_hangs_up_loses_no_message_and_only_a_crash_is_a_gap() {
     owner
         .deploy(Deploy::new("chat", &guests::script(CHAT)).metadata("ws_events", json!(true)))
         .await;
-    owner.deploy(Deploy::new("send", &endless_sender())).await;
+    let send = Deploy::new("send", &endless_sender()).metadata("raw_http_response", json!(true));
+    owner.deploy(send.metadata("stream", json!(true))).await;
     let mut listener = Socket::open(&owner, "chat").await;
     assert_eq!(listener.exchange("?").await, "ready");
 
