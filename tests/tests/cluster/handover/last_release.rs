@@ -31,7 +31,13 @@ async fn an_older_member_leaves_newer_members_all_of_its_data() {
         use_this_release(&mut cluster, new);
         faults.fail(cluster.node(new), Area::DatabaseCopies);
         faults.fail(cluster.node(new), Area::Blobs);
-        cluster.start_node(new).await;
+        cluster.spawn(new);
+        // The third member is not ready until it can vote, for which it needs the database.
+        let absence = |nodes: usize| (nodes <= new).then(|| "it has not joined".to_owned());
+        cluster.wait_until(0, |it| absence(it.nodes.len())).await;
+        if new == 1 {
+            cluster.await_ready(new).await;
+        }
     }
 
     cluster.begin_leave(1, 0);
@@ -40,6 +46,7 @@ async fn an_older_member_leaves_newer_members_all_of_its_data() {
     faults.heal(Area::DatabaseCopies);
     cluster.await_waiting_for(1, &[0], "module").await;
     faults.heal(Area::Blobs);
+    cluster.await_ready(2).await;
     cluster.await_left(1, 0).await;
     for i in [1, 2] {
         shop.connect(cluster.node(i));
