@@ -14,6 +14,7 @@ use std::path::Path;
 
 include!("sqlite_options.rs");
 include!("fts5_patches.rs");
+include!("private_patches.rs");
 
 /// SQLite's planner refines its estimates with integer arguments, as in `LIMIT ?`, and therefore compiles such a
 /// statement again for every run. We remove that. Writes never reach it (QPSG), so replicas are not affected.
@@ -34,6 +35,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=sqlite_options.rs");
     println!("cargo::rerun-if-changed=fts5_patches.rs");
     println!("cargo::rerun-if-changed=fts5_hooks.c");
+    println!("cargo::rerun-if-changed=private_patches.rs");
     let mut source = fs::read_to_string(Path::new(&dir).join("sqlite3.c"))?;
     let patches = [
         (READS_INTEGER_ARGUMENT, "if( 0 ){"),
@@ -48,7 +50,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ),
         (FTS5_BEGINS, concat!(include_str!("fts5_hooks.c"), "@")),
     ];
-    for (old, new) in patches.iter().chain(FTS5_PATCHES) {
+    for (old, new) in patches.iter().chain(FTS5_PATCHES).chain(PRIVATE_PATCHES) {
         let found: Vec<usize> = source.match_indices(old).map(|(at, _)| at).collect();
         let [at] = found[..] else {
             return Err(format!("the patch of `{old}` does not fit this version of SQLite").into());

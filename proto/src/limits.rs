@@ -171,6 +171,15 @@ pub const SQL_TRANSACTION_RESULT_MAX_BYTES: usize = 4 * MIB;
 pub const SQL_READ_MAX_SECS: u64 = 10;
 /// The timeout of committing a write in seconds.
 pub const SQL_WRITE_MAX_SECS: u64 = 10;
+/// How long an interactive transaction may stay open, in seconds.
+pub const SQL_INTERACTIVE_MAX_SECS: u64 = 10;
+/// While another write waits, an interactive transaction loses the database's lock after this many milliseconds
+/// without a statement.
+pub const SQL_LOCK_IDLE_MAX_MILLIS: u64 = 500;
+/// The same, after it has held the lock for this many.
+pub const SQL_LOCK_HOLD_MAX_MILLIS: u64 = 2000;
+/// Most bytes of pages that an interactive transaction changes. They stay in the leader's memory.
+pub const SQL_INTERACTIVE_MAX_BYTES: usize = 16 * MIB;
 /// Most steps of SQLite's virtual machine in a transaction: about half a second of simple work.
 pub const SQL_STEPS_MAX: u64 = 20_000_000;
 /// The step limit of a migration, and of a transaction that only builds an index. Neither can be split up.

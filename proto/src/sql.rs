@@ -4,6 +4,7 @@
 //! afterwards.
 
 mod database_id;
+mod interactive;
 mod prefixes;
 mod schema_checks;
 
@@ -16,6 +17,7 @@ use crate::limits::{SQL_INDEX_MAX_SECS, SQL_STEPS_MAX, SQL_WRITE_MAX_SECS};
 use crate::topology::Release;
 use crate::{RequestId, Timestamp};
 pub use database_id::DatabaseId;
+pub use interactive::{CommitCheck, SavepointOp};
 pub use prefixes::{RowFormat, SessionState};
 pub use schema_checks::{Counters, MigrationChecks, SchemaChecks};
 
@@ -76,6 +78,13 @@ pub struct SqlOp {
     pub sql: String,
     /// Positional arguments, one for each parameter.
     pub args: Vec<SqlValue>,
+}
+
+impl SqlOp {
+    /// An upper bound on the size of its text and arguments in a log entry.
+    pub fn log_bytes(&self) -> usize {
+        self.sql.len() + self.args.iter().map(SqlValue::log_bytes).sum::<usize>()
+    }
 }
 
 impl fmt::Debug for SqlOp {
@@ -176,11 +185,14 @@ pub enum SqlRules {
     DeclaredTypes,
     /// A migration may reject cascades, and a statement may ask for [`RowFormat::TypedObjects`]. Since release 0.4.
     Cascades,
+    /// A transaction may end with a [`CommitCheck`], and then has savepoints and continues after some errors. Since
+    /// release 0.4.
+    Interactive,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::Cascades;
+    pub const NEWEST: Self = Self::Interactive;
 
     /// The newest rules that a member of this release knows. Every member runs at least [`Release::OLDEST`], so earlier
     /// rules occur only in stored entries and in the platform's own transactions.

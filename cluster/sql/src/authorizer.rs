@@ -14,7 +14,7 @@ pub(super) use self::functions::check_alter_functions;
 use self::functions::check_function;
 use self::pragmas::check_pragma;
 pub use self::pragmas::pragma_rejection;
-pub(super) use self::pragmas::{CHECKS_ROWS, is_skipped};
+pub(super) use self::pragmas::{CHECKS_ROWS, described_table, is_skipped};
 use super::tokens::{Token, Tokens};
 
 /// On whose behalf a statement is prepared.
@@ -253,7 +253,7 @@ fn is_reading(action: &AuthAction<'_>) -> bool {
 }
 
 /// Whether a name has the prefix of the platform's tables.
-fn is_reserved(name: &str) -> bool {
+pub(super) fn is_reserved(name: &str) -> bool {
     name.get(..7)
         .is_some_and(|prefix| prefix.eq_ignore_ascii_case("_orama_"))
 }

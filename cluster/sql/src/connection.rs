@@ -22,6 +22,7 @@ mod counters;
 mod expansion;
 mod failure;
 mod inline;
+mod private;
 mod scope;
 mod search;
 mod setup;
@@ -118,6 +119,8 @@ pub(super) struct Connection {
     records_timings: Cell<bool>,
     /// The expanded sizes of views and of accepted statements.
     expansion_cache: RefCell<expansion::ExpansionCache>,
+    /// For a private connection: the writer's count of schema changes, and the schema version of its last snapshot.
+    seen_schema: Cell<Option<(u64, i64)>>,
 }
 
 impl Connection {
@@ -204,7 +207,8 @@ impl Connection {
         })?;
         if self.begins_search() {
             drop(statement);
-            self.reload_for_search()?;
+            // FTS5's internal statements must cost the same, whichever views the connection had already resolved.
+            self.reload_and_charge()?;
             return self.prepare(sql);
         }
         // The budget counts from here, whether the statement ran before or not.
@@ -287,6 +291,18 @@ impl Connection {
             .set_altered_pages(u64::try_from(pages).unwrap_or(0));
         Ok(())
     }
+    fn reload_and_charge(&self) -> Result<(), Failure> {
+        let _open = self.shared.mode(Mode::Open);
+        self.reload_schema().map_err(|error| self.failure(error))?;
+        self.charge_schema()
+    }
+    /// Charges a step per byte of the schema, as a schema change does.
+    pub(super) fn charge_schema(&self) -> Result<(), Failure> {
+        let _open = self.shared.mode(Mode::Open);
+        let sql = "SELECT sum(length(sql)) FROM main.sqlite_schema";
+        let bytes = self.conn.query_row(sql, [], |row| row.get::<_, i64>(0));
+        self.charge_steps(bytes.map_err(|error| self.failure(error))?.unsigned_abs())
+    }
     fn reload_schema(&self) -> rusqlite::Result<()> {
         self.conn.flush_prepared_statement_cache();
         self.conn.execute_batch("PRAGMA writable_schema=RESET")
@@ -365,6 +381,18 @@ impl Connection {
         // Make the next entry set the quota again: SQLite never sets it below the file's size, which may have shrunk.
         self.pages.set(0);
         self.shared.invalidate_schema();
+    }
+    /// Whether the current or last entry may have changed the schema or the statistics.
+    pub(super) fn changed_schema(&self) -> bool {
+        self.shared.schema_changed()
+    }
+    /// Call this after a rollback to a savepoint, or a failed statement. SQLite restores its cached schema by itself
+    /// only if we have not reloaded it since the change.
+    pub(super) fn rolled_back_partly(&self) -> Result<(), Failure> {
+        if self.changed_schema() {
+            self.reload_and_charge()?;
+        }
+        Ok(())
     }
     /// Whether SQLite has ended the transaction by itself (autocommit is on).
     pub(super) fn is_autocommit(&self) -> bool {

@@ -11,6 +11,9 @@ pub(crate) const CASCADING_DROP: &str = "DROP TABLE would delete or change rows 
 pub(crate) const CASCADE: &str = "a foreign key would delete or change rows of another table";
 /// The start of a migration's error, before the names of the triggers.
 pub(crate) const LOST_TRIGGERS: &str = "the migration would lose triggers";
+/// The error of an interactive transaction whose results were different when it was applied.
+pub(crate) const CONFLICT: &str = "the transaction conflicts with another write: data that it used has changed since, \
+    so nothing was changed. Run it again";
 
 /// An error of a statement that a caller reacts to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +38,8 @@ pub enum SqlErrorKind<'a> {
     Cascade,
     /// A migration rebuilds a table without its triggers. From its second line on, the message has their statements.
     LostTriggers,
+    /// An interactive transaction has lost to another write.
+    Conflict,
 }
 
 impl<'a> SqlErrorKind<'a> {
@@ -51,6 +56,7 @@ impl<'a> SqlErrorKind<'a> {
             (CASCADING_DROP, _) => Some(Self::CascadingDrop),
             (CASCADE, _) => Some(Self::Cascade),
             (LOST_TRIGGERS, _) => Some(Self::LostTriggers),
+            _ if message == CONFLICT => Some(Self::Conflict),
             _ if head.starts_with("error in ") => Some(Self::BrokenDependent),
             _ if is_duplicate && head.starts_with("table ") => Some(Self::TableExists),
             _ if is_duplicate => Some(Self::NameInUse),

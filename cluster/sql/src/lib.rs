@@ -6,6 +6,7 @@
 mod authorizer;
 mod compaction;
 mod connection;
+mod control;
 mod databases;
 pub mod disk;
 mod dump;
@@ -23,6 +24,7 @@ mod meter;
 mod own_tables;
 mod parameters;
 mod points;
+mod private;
 mod raw;
 mod reader;
 mod restore;
@@ -37,9 +39,11 @@ mod writer;
 
 pub use authorizer::pragma_rejection;
 pub use compaction::COMPACT;
+pub use control::TransactionControl;
 pub use databases::{
     Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, Histories,
-    HistoryOptions, Metrics, PastError, RestoreFiles, SaveFault, Staged, remove_database,
+    HistoryOptions, Metrics, PastError, PrivateTransaction, RestoreFiles, SaveFault, Staged,
+    remove_database,
 };
 pub use dump::{
     Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlSpan, SqlStatement, SqlTooLong,
@@ -51,6 +55,7 @@ pub use error_kind::SqlErrorKind;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
 pub use parameters::number_parameters;
+pub use private::PrivateError;
 pub use reader::{Query, query_file};
 pub use restore::{
     Adoption, BackupDatabase, RecordedFile, Restore, RestoreError, RestoreFile, read_copy, restores,
@@ -60,7 +65,8 @@ pub use session_use::SessionUse;
 pub use tokens::{is_comment, tokens_and_comments, unquoted};
 pub use workflow_tables::concerns_queue;
 pub use write_limit::{explain_limit_failure, rewrite_limit};
-pub use writer::{Applied, Item, Mark, rewrites};
+pub use writer::interactive::StatementResult;
+pub use writer::{Applied, Item, Mark, is_rewrite, rewrites};
 
 use reader::Reader;
 use writer::Writer;

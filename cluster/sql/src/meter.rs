@@ -3,7 +3,7 @@
 //! deterministic.
 //!
 //! The budget is kept here too, because the allocator needs to know how much is left. An entry runs on one thread
-//! from start to end.
+//! from start to end, except on a private connection, which carries the budget between its calls.
 
 use std::cell::Cell;
 
@@ -58,7 +58,6 @@ pub(super) fn overdrawn() -> bool {
 }
 
 /// The entry's remaining steps.
-#[cfg(test)]
 pub(super) fn left() -> u64 {
     STEPS_LEFT.get()
 }

@@ -22,6 +22,7 @@
 //!   allocator never calls our code while an account is borrowed.
 //! - [`patterns`]: LIKE and GLOB. SQLite gives them their arguments for the time of the call, and texts
 //!   that end with NUL.
+//! - [`private`]: our patch of the pager sets a flag of an open connection.
 //! - [`search`]: our patches of FTS5 call a function that only counts, and set a flag that the connection owns.
 //!
 //! No callback unwinds into C: `extern "C"` functions abort, and observers run in `catch_unwind`. None re-enters its
@@ -36,6 +37,7 @@ mod alloc;
 mod nowait;
 mod opens;
 mod patterns;
+mod private;
 mod rows;
 mod scratch;
 mod search;
@@ -44,13 +46,14 @@ mod tests;
 mod vfs;
 mod writes;
 
-use std::ffi::CString;
+use std::ffi::{CString, c_int};
 use std::sync::OnceLock;
 
 use rusqlite::{Connection, ffi};
 
 pub(super) use alloc::{
-    Allowance, Denied, READS_MAX, read_memory, take_failed_allocation, uncounted, watch,
+    Allowance, Denied, READS_MAX, StatementKind, read_memory, take_failed_allocation, uncounted,
+    watch,
 };
 #[cfg(test)]
 pub(super) use alloc::{last_watched, note_failed_allocation};
@@ -59,6 +62,7 @@ pub(super) use nowait::{must_not_wait, without_waiting};
 pub(super) use opens::fail_opens;
 pub(super) use opens::{is_no_handles, take_no_handles};
 pub(super) use patterns::install as install_patterns;
+pub(super) use private::{CacheAccount, TOO_MANY_PAGES, make_private};
 pub(super) use rows::{RowChange, RowObserver, observe_rows};
 #[cfg(test)]
 pub(super) use scratch::deny_scratch_memory;
@@ -130,17 +134,22 @@ pub(super) fn set_last_insert_rowid(conn: &Connection, rowid: i64) {
 
 /// Whether foreign keys are violated that would be checked at the end of the transaction.
 pub(super) fn foreign_keys_violated(conn: &Connection) -> bool {
-    let mut violations = 0;
+    status(conn, ffi::SQLITE_DBSTATUS_DEFERRED_FKS) != Some(0)
+}
+
+/// The current value of one of a connection's counters.
+fn status(conn: &Connection, counter: c_int) -> Option<c_int> {
+    let mut current = 0;
     let mut high_water = 0;
     // SAFETY: the handle is open for as long as `conn` is borrowed; both integers outlive the call.
     let code = unsafe {
         ffi::sqlite3_db_status(
             conn.handle(),
-            ffi::SQLITE_DBSTATUS_DEFERRED_FKS,
-            &raw mut violations,
+            counter,
+            &raw mut current,
             &raw mut high_water,
             0,
         )
     };
-    code != ffi::SQLITE_OK || violations != 0
+    (code == ffi::SQLITE_OK).then_some(current)
 }

@@ -36,13 +36,14 @@ pub struct Query {
 }
 
 /// A read-only connection. Blocks.
+#[derive(derive_more::From)]
 pub(crate) struct Reader {
     conn: Connection,
 }
 
 impl Reader {
-    pub(crate) fn release_cache(&self) {
-        self.conn.release_cache();
+    pub(crate) fn into_connection(self) -> Connection {
+        self.conn
     }
 
     pub(crate) fn open(path: &Path) -> Result<Self, EngineFault> {

@@ -9,10 +9,12 @@
 
 mod counters;
 mod drop_guard;
-mod entry;
+pub(crate) mod entry;
 mod integrity;
+pub(crate) mod interactive;
 mod restore;
 mod scrub;
+mod statement;
 mod trigger_guard;
 
 use std::path::{Path, PathBuf};
@@ -25,7 +27,8 @@ use super::compaction::{self, COMPACT};
 use super::connection::Connection;
 use super::databases::{io_fault, restore_file_bytes, sqlite_fault};
 use super::raw::SpaceGuard;
-use super::{EngineFault, disk, effects, file_swap, restores, scrubs, statements};
+use super::restore::{ADOPT, RESTORE};
+use super::{EngineFault, SCRUB, disk, effects, file_swap, restores, scrubs, statements};
 
 /// A database's applied index and hash, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
@@ -85,6 +88,8 @@ pub(crate) struct Writer {
     mark: Mark,
     /// Set after a fault: a transaction may be open, and the mark must be read from the file again.
     needs_recovery: bool,
+    /// Whether an entry has changed the schema or the statistics since [`Self::take_schema_change`].
+    changed_schema: bool,
 }
 
 /// The result of applying a batch.
@@ -112,12 +117,17 @@ impl Writer {
             path: path.to_owned(),
             mark,
             needs_recovery: false,
+            changed_schema: false,
         })
     }
 
     /// The statement timings since the last call.
     pub(crate) fn take_timings(&self) -> Vec<statements::StatementTiming> {
         self.conn.take_timings()
+    }
+
+    pub(crate) fn take_schema_change(&mut self) -> bool {
+        std::mem::take(&mut self.changed_schema)
     }
 
     /// The applied index and hash.
@@ -236,7 +246,7 @@ impl Writer {
         let started_at = Instant::now();
         let mut entry_started_at = started_at;
         for (at, item) in items.iter().enumerate() {
-            match entry::run(&self.conn, item)? {
+            match self.run_entry(item)? {
                 EntryResult::Completed {
                     scratch_exhausted: true,
                     ..
@@ -279,7 +289,7 @@ impl Writer {
         let mut mark = self.mark;
         self.internal("BEGIN IMMEDIATE", &[])?;
         let started_at = Instant::now();
-        let (outcome, effects) = match entry::run(&self.conn, item)? {
+        let (outcome, effects) = match self.run_entry(item)? {
             EntryResult::Completed {
                 outcome, effects, ..
             } => (outcome, effects),
@@ -295,6 +305,12 @@ impl Writer {
         self.commit(mark)?;
         results.push(applied);
         Ok(())
+    }
+
+    fn run_entry(&mut self, item: &Item<'_>) -> Result<EntryResult, EngineFault> {
+        let result = entry::run(&self.conn, item);
+        self.changed_schema |= self.conn.changed_schema();
+        result
     }
 
     /// Rewrites the database without its free pages.
@@ -353,12 +369,12 @@ impl Writer {
 
 /// Whether a transaction replaces the database's file: it is a compaction, a restore or a scrub.
 pub fn rewrites(transaction: &SqlTransaction) -> bool {
-    compacts(transaction) || restores(transaction) || scrubs(transaction)
+    matches!(&transaction.ops[..], [op] if op.kind == OpKind::Own && is_rewrite(&op.sql))
 }
 
-/// Whether a transaction is the platform's order to compact the database.
-fn compacts(transaction: &SqlTransaction) -> bool {
-    matches!(&transaction.ops[..], [op] if op.kind == OpKind::Own && op.sql == COMPACT)
+/// Whether a statement of the platform is the order to replace the database's file.
+pub fn is_rewrite(sql: &str) -> bool {
+    [COMPACT, RESTORE, ADOPT, SCRUB].contains(&sql)
 }
 
 fn advance_mark(

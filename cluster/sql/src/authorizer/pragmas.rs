@@ -95,3 +95,18 @@ pub(crate) fn is_skipped(action: &AuthAction<'_>, mode: Mode) -> bool {
         && is_reserved(value)
         && pragmas.any(|known| known.eq_ignore_ascii_case(pragma_name))
 }
+
+/// The table whose columns a PRAGMA lists.
+pub(crate) fn described_table<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
+    match *action {
+        AuthAction::Pragma {
+            pragma_name,
+            pragma_value,
+        } if pragma_name.eq_ignore_ascii_case("table_info")
+            || pragma_name.eq_ignore_ascii_case("table_xinfo") =>
+        {
+            pragma_value
+        }
+        _ => None,
+    }
+}

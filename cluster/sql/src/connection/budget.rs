@@ -1,7 +1,7 @@
 //! State that a connection shares with its callbacks: whose statement is being prepared, the remaining step budget,
 //! and the deadline.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
@@ -61,7 +61,13 @@ pub(super) struct Shared {
     counting: AtomicBool,
     steps: AtomicU64,
     ended: AtomicU8,
-    read: Mutex<Option<(Instant, Arc<AtomicBool>)>>,
+    /// When statements are interrupted, and a flag that does so earlier. An entry of the log has neither.
+    deadline: Mutex<Option<(Instant, Arc<AtomicBool>)>>,
+    /// Whether statements have a step budget beside the deadline.
+    is_metered: AtomicBool,
+    /// Set while a statement of an interactive transaction may list columns: each table and view by its name in lower
+    /// case, and whether it is an ordinary table.
+    pub(super) describable: Mutex<Option<BTreeMap<String, bool>>>,
     pub(super) search: SearchUse,
 }
 
@@ -81,16 +87,18 @@ impl Shared {
         self.steps.store(steps, Relaxed);
         meter::begin(steps);
         self.ended.store(Ended::No as u8, Relaxed);
+        self.is_metered.store(true, Relaxed);
         self.mode.store(Mode::Write as u8, Relaxed);
     }
     pub(super) fn begin_read(&self, deadline: Instant, cancelled: Arc<AtomicBool>) {
-        *self.read.lock() = Some((deadline, cancelled));
+        *self.deadline.lock() = Some((deadline, cancelled));
         self.ended.store(Ended::No as u8, Relaxed);
         self.mode.store(Mode::Read as u8, Relaxed);
     }
     pub(super) fn end(&self) {
         self.mode.store(Mode::Open as u8, Relaxed);
-        *self.read.lock() = None;
+        self.is_metered.store(false, Relaxed);
+        *self.deadline.lock() = None;
     }
 
     /// Switches the authorizer mode until the guard is dropped.
@@ -206,6 +214,9 @@ impl Shared {
         if authorizer::is_skipped(&context.action, mode) {
             return Authorization::Ignore;
         }
+        if let Some(verdict) = self.authorize_description(&context.action) {
+            return verdict;
+        }
         let word = FirstWord::from(self.word.load(Relaxed));
         let decision = match self.count_reference(&context.action) {
             Some(why) => Err(why),
@@ -257,6 +268,20 @@ impl Shared {
         }
     }
 
+    /// Lets an interactive transaction list the columns of an ordinary table, as migrations do. Unlike a view's, they
+    /// are the same on every replica, and cost the same. `None` for any other action.
+    fn authorize_description(&self, action: &AuthAction<'_>) -> Option<Authorization> {
+        let table = authorizer::described_table(action)?.to_ascii_lowercase();
+        let verdict = match self.describable.lock().as_ref()?.get(&table) {
+            Some(true) => Authorization::Allow,
+            Some(false) => return None,
+            None => Authorization::Ignore,
+        };
+        // The statement must not stay in the cache, where another entry would find it without being authorized.
+        self.invalidate_schema();
+        Some(verdict)
+    }
+
     /// The commit hook: whether to roll back instead. If FTS5 continued after one of its statements had ended the
     /// transaction, SQLite would commit the rest of the tenant's statement.
     pub(super) fn rejects_commit(&self) -> bool {
@@ -264,23 +289,33 @@ impl Shared {
     }
 
     pub(super) fn interrupt_at(&self, deadline: Instant) {
-        *self.read.lock() = Some((deadline, Default::default()));
+        *self.deadline.lock() = Some((deadline, Default::default()));
+    }
+
+    pub(super) fn interrupt_entry_at(&self, deadline: Instant, cancelled: Arc<AtomicBool>) {
+        *self.deadline.lock() = Some((deadline, cancelled));
     }
 
     /// The progress handler: whether to interrupt.
     pub(super) fn tick(&self) -> bool {
-        if let Some((deadline, cancelled)) = &*self.read.lock() {
-            // Reset the meter, so that FTS5 calls this handler again only after a fixed amount of new work.
-            meter::reset();
+        let is_counting = self.counting.load(Relaxed);
+        let is_metered = self.is_metered.load(Relaxed);
+        if is_metered && !is_counting {
+            return false;
+        }
+        if let Some((deadline, cancelled)) = &*self.deadline.lock() {
+            if !is_metered {
+                // Reset the meter, so that FTS5 calls this handler again only after a fixed amount of new work.
+                meter::reset();
+            }
             if cancelled.load(Relaxed) {
                 return self.interrupt(Ended::Cancelled);
             }
             if Instant::now() >= *deadline {
                 return self.interrupt(Ended::Deadline);
             }
-            return false;
         }
-        if !self.counting.load(Relaxed) {
+        if !is_metered {
             return false;
         }
         let step_cost = 1 + self.longest_value_bytes.load(Relaxed) / HELD_BYTES_PER_STEP;

@@ -133,7 +133,7 @@ impl Connection {
         }
         Ok(())
     }
-    fn schema_version(&self) -> rusqlite::Result<i64> {
+    pub(super) fn schema_version(&self) -> rusqlite::Result<i64> {
         let _open = self.shared.mode(Mode::Open);
         self.conn
             .prepare_cached(&self.text("PRAGMA schema_version"))

@@ -1,6 +1,6 @@
 //! Classifies SQLite errors as statement failures, which are the same on every replica, or faults of this machine.
 
-use orama_proto::limits::SQL_VALUE_MAX_BYTES;
+use orama_proto::limits::{SQL_INTERACTIVE_MAX_BYTES, SQL_VALUE_MAX_BYTES};
 use orama_proto::sql::{SqlCode, SqlError, SqlHint};
 use rusqlite::{Error, ffi};
 
@@ -65,6 +65,13 @@ impl Connection {
         let mut hint = None;
         let (code, message) = match code & 0xff {
             _ if self.interrupted_search() => (SqlCode::DeadlineExceeded, self.interrupted()),
+            _ if code == raw::TOO_MANY_PAGES => (
+                SqlCode::PayloadTooLarge,
+                format!(
+                    "the transaction changes more than {} MiB of pages: split it, or send its statements as a list",
+                    SQL_INTERACTIVE_MAX_BYTES >> 20
+                ),
+            ),
             ffi::SQLITE_CORRUPT => (SqlCode::InvalidArgument, INDEX_OUT_OF_STEP.into()),
             ffi::SQLITE_AUTH | ffi::SQLITE_ERROR => match self.shared.take_denied() {
                 Some(denied) => {
@@ -117,7 +124,7 @@ impl Connection {
     }
 
     /// The error for a statement that was denied memory.
-    pub(super) fn out_of_memory(&self, denied: Denied) -> SqlError {
+    pub(crate) fn out_of_memory(&self, denied: Denied) -> SqlError {
         let mib = |bytes: u64| bytes >> 20;
         match denied {
             Denied::Statement => SqlError::new(

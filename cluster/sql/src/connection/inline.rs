@@ -123,7 +123,7 @@ impl Connection {
             let started_at = Instant::now();
             let no_large_values = raw::Allowance {
                 bytes: 0,
-                read: true,
+                kind: raw::StatementKind::Read,
             };
             let collect = || rows::collect(&mut statement, format, caps);
             let (rows, denied) = raw::watch(no_large_values, collect);

@@ -18,13 +18,8 @@ impl Connection {
     /// statement could observe earlier entries.
     pub(crate) fn begin_entry(&self, stamp: &Stamp, limits: &SqlLimits) -> Result<(), EngineFault> {
         let fault = |error| self.failure(error).into_fault();
-        raw::set_clock(Some(
-            i64::try_from(stamp.clock.0 / 1000).unwrap_or(i64::MAX),
-        ));
-        raw::take_disk_full();
-        raw::take_failed_allocation();
+        self.enter_thread(stamp, self.scratch_of_entry(stamp.rules));
         self.denied.set(None);
-        *self.scratch.borrow_mut() = raw::limit_scratch(self.scratch_of_entry(stamp.rules));
         if self.foreign_keys_off.get() {
             self.enforce_foreign_keys(true)?;
         }
@@ -50,6 +45,21 @@ impl Connection {
             .map_err(fault)?;
         self.shared.begin_entry(limits.steps);
         Ok(())
+    }
+
+    /// Sets this thread's clock and scratch limits for an entry.
+    pub(super) fn enter_thread(&self, stamp: &Stamp, scratch: ScratchLimits) {
+        raw::set_clock(Some(
+            i64::try_from(stamp.clock.0 / 1000).unwrap_or(i64::MAX),
+        ));
+        raw::take_disk_full();
+        raw::take_failed_allocation();
+        *self.scratch.borrow_mut() = raw::limit_scratch(scratch);
+    }
+
+    pub(super) fn leave_thread(&self) {
+        raw::set_clock(None);
+        *self.scratch.borrow_mut() = raw::limit_scratch(ScratchLimits::none(self.dir.clone()));
     }
 
     /// Installs or removes the vector functions before an entry begins. A change invalidates the schema, because SQLite
@@ -91,8 +101,7 @@ impl Connection {
         self.shared.end();
         // This fails only on a closed connection.
         let _ = self.limit_programs(i32::MAX);
-        raw::set_clock(None);
-        *self.scratch.borrow_mut() = raw::limit_scratch(ScratchLimits::none(self.dir.clone()));
+        self.leave_thread();
     }
 
     /// Turns foreign keys on or off until the next entry. The PRAGMA has no effect inside a transaction. Violations

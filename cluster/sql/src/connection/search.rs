@@ -49,18 +49,6 @@ impl Connection {
             && !self.shared.search.is_reloaded.swap(true, Relaxed)
     }
 
-    /// Reloads the schema, so that FTS5's internal statements cost the same on every replica, whichever views the
-    /// connection had already resolved. Charges a step per byte of the schema, as a schema change does.
-    pub(super) fn reload_for_search(&self) -> Result<(), Failure> {
-        let _open = self.shared.mode(Mode::Open);
-        let sql = "SELECT sum(length(sql)) FROM main.sqlite_schema";
-        let bytes = self
-            .reload_schema()
-            .and_then(|()| self.conn.query_row(sql, [], |row| row.get::<_, i64>(0)))
-            .map_err(|error| self.failure(error))?;
-        self.charge_steps(bytes.unsigned_abs())
-    }
-
     /// Opens a savepoint to make FTS5 write its buffered terms, so that they count toward the entry's budget and hash.
     pub(crate) fn flush_search(&self) -> Result<(), Failure> {
         if !self.used_search() {

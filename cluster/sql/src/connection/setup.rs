@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_STATEMENT_MAX_BYTES};
+use orama_proto::limits::{SQL_INTERACTIVE_MAX_BYTES, SQL_PARAMETERS_MAX, SQL_STATEMENT_MAX_BYTES};
 use parking_lot::Mutex;
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
@@ -77,6 +77,24 @@ impl Connection {
         reopened.timings.swap(&self.timings);
         *self = reopened;
         Ok(())
+    }
+
+    /// Opens a file like a writer, but its changes stay in its cache. It cannot commit.
+    pub(crate) fn private(path: &Path) -> Result<Connection, EngineFault> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE;
+        let mut conn = open(path, flags, Mode::Write, |sqlite| {
+            raw::make_private(sqlite);
+            // Spilling fails, which is the limit. A larger `cache_size` would also change how statements sort.
+            let pages = SQL_INTERACTIVE_MAX_BYTES as u64 / PAGE_BYTES;
+            sqlite.pragma_update(None, "cache_spill", pages.cast_signed())?;
+            // SQLite also takes that number's lowest byte for the switch.
+            sqlite.pragma_update(None, "cache_spill", "ON")?;
+            sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+            Ok(())
+        })?;
+        conn.memory.get_mut().kind = raw::StatementKind::Private;
+        conn.record_timings(true);
+        Ok(conn)
     }
 
     /// Opens a file for reading only.
@@ -159,13 +177,17 @@ fn open(
                 Mode::Read => MEMORY_READ_MAX,
                 _ => MEMORY_WRITE_MAX,
             },
-            read: tenant == Mode::Read,
+            kind: match tenant {
+                Mode::Read => raw::StatementKind::Read,
+                _ => raw::StatementKind::Write,
+            },
         }),
         denied: Cell::new(None),
         texts: RefCell::new(HashMap::new()),
         timings: RefCell::default(),
         records_timings: Cell::new(tenant == Mode::Read),
         expansion_cache: RefCell::default(),
+        seen_schema: Cell::new(None),
     })
 }
 

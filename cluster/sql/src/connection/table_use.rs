@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::changes::ChangeKinds;
 use super::{Connection, Failure, Mode};
+use crate::authorizer;
 
 /// A table, a view or a trigger.
 pub(crate) struct SchemaObject {
@@ -29,6 +30,24 @@ impl Connection {
             Ok(true)
         })?;
         Ok(objects)
+    }
+
+    /// Runs `work`, whose statement may list the columns of the tenant's ordinary tables.
+    pub(crate) fn describing_tables<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let objects = self.schema_objects()?.into_iter();
+        let tables = objects
+            .filter(|it| it.kind != "trigger" && !authorizer::is_reserved(&it.name))
+            .map(|it| {
+                let is_ordinary = it.sql.starts_with("CREATE TABLE");
+                (it.name.to_ascii_lowercase(), is_ordinary)
+            });
+        *self.shared.describable.lock() = Some(tables.collect());
+        let result = work();
+        *self.shared.describable.lock() = None;
+        result
     }
 
     /// Runs `work`, and returns the names of the tables in which it changed a row.

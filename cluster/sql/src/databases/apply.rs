@@ -101,6 +101,7 @@ impl Databases {
         let writer = self.writer_ignoring_fence(slot, work)?;
         let applied = self.histories().apply_and_record(slot, writer, items);
         let mark = writer.mark();
+        let changed_schema = writer.take_schema_change();
         if items.iter().any(Item::rewrites_file) {
             self.readers.close_old();
         }
@@ -113,6 +114,7 @@ impl Databases {
             info.mark = mark;
             info.bytes = bytes + log_bytes;
             info.log_bytes = log_bytes;
+            info.schema_changes += u64::from(changed_schema);
             info.may_have_scrubbed_pages |= items.iter().any(|it| crate::scrubs(it.transaction));
             if let Ok(applied) = &applied {
                 info.remember_all(applied);

@@ -1,5 +1,5 @@
 //! The pool of read connections. A database may have several, all groups share one limit, and idle connections are
-//! closed.
+//! closed. It also keeps idle private connections. Those in use do not count, so that they never make a read wait.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::super::connection::Connection;
 use super::super::{EngineFault, Reader};
 use super::handles::{Handles, Node, difference};
 use super::metrics::Metrics;
@@ -49,8 +50,14 @@ struct Idle {
     group: u64,
     /// The file; `None` for readers of databases that do not exist.
     slot: Option<Arc<Slot>>,
-    reader: Reader,
+    conn: Connection,
     since: Instant,
+}
+
+impl Idle {
+    fn reads(&self, slot: Option<&Arc<Slot>>) -> bool {
+        same(self.slot.as_ref(), slot) && !self.conn.is_private()
+    }
 }
 
 /// A connection in use. Dropping it without `release` closes it.
@@ -141,14 +148,13 @@ impl Readers {
     /// Checks out the most recently used idle connection to this file, without waiting or opening one.
     pub(super) fn checkout_idle(&self, slot: &Arc<Slot>) -> Option<PooledReader<'_>> {
         let mut pool = self.node.readers.connections.lock();
-        let is_same_file =
-            |idle: &Idle| same(idle.slot.as_ref(), Some(slot)) && !idle.reader.is_stale();
+        let is_same_file = |idle: &Idle| idle.reads(Some(slot)) && !idle.conn.is_stale();
         let at = pool.idle.iter().rposition(is_same_file)?;
         let idle = pool.idle.remove(at)?;
         Some(PooledReader {
             readers: self,
             slot: idle.slot,
-            reader: Some(idle.reader),
+            reader: Some(Reader::from(idle.conn)),
             counted: true,
         })
     }
@@ -172,10 +178,9 @@ impl Readers {
             if self.closed.load(Ordering::Relaxed) {
                 return Err(ReaderError::Fault(super::table::closed()));
             }
-            let is_same_file = |idle: &Idle| same(idle.slot.as_ref(), slot);
-            let found = pool.idle.iter().rposition(is_same_file);
+            let found = pool.idle.iter().rposition(|idle| idle.reads(slot));
             if let Some(idle) = found.and_then(|at| pool.idle.remove(at)) {
-                return Ok(pooled(Some(idle.reader)));
+                return Ok(pooled(Some(Reader::from(idle.conn))));
             }
             if pool.open < self.node.readers_max {
                 pool.set_open(&self.metrics, |open| open + 1);
@@ -196,6 +201,45 @@ impl Readers {
         }
     }
 
+    /// Takes an idle private connection to this file out of the pool, or opens one.
+    pub(super) fn take_private(&self, slot: &Arc<Slot>) -> Result<Connection, EngineFault> {
+        let mut pool = self.node.readers.connections.lock();
+        let is_usable = |idle: &Idle| {
+            same(idle.slot.as_ref(), Some(slot)) && idle.conn.is_private() && !idle.conn.is_stale()
+        };
+        let found = pool.idle.iter().rposition(is_usable);
+        if let Some(idle) = found.and_then(|at| pool.idle.remove(at)) {
+            pool.set_open(&self.metrics, |open| open - 1);
+            return Ok(idle.conn);
+        }
+        drop(pool);
+        let open = || Connection::private(&slot.path);
+        self.node.open_with_retry(&self.metrics, open)
+    }
+
+    /// Adds a private connection to the idle ones, if the pool has or can make room.
+    pub(super) fn keep_private(&self, slot: Arc<Slot>, conn: Connection) {
+        let mut pool = self.node.readers.connections.lock();
+        let mut evicted = None;
+        if pool.open < self.node.readers_max {
+            pool.set_open(&self.metrics, |open| open + 1);
+        } else {
+            evicted = pool.idle.pop_front();
+            if evicted.is_none() {
+                return;
+            }
+        }
+        drop(pool);
+        drop(evicted);
+        let pooled = PooledReader {
+            readers: self,
+            slot: Some(slot),
+            reader: Some(Reader::from(conn)),
+            counted: true,
+        };
+        pooled.release();
+    }
+
     /// Closes idle connections to this file.
     pub(super) fn forget(&self, slot: &Arc<Slot>) {
         let is_same_file = |idle: &Idle| idle.slot.as_ref().is_some_and(|s| Arc::ptr_eq(s, slot));
@@ -206,13 +250,14 @@ impl Readers {
     pub(super) fn close_old(&self) {
         let mut seen = HashSet::new();
         let is_expired = |idle: &Idle| {
-            let is_first = seen.insert(idle.slot.as_ref().map(Arc::as_ptr));
+            let is_first =
+                seen.insert((idle.slot.as_ref().map(Arc::as_ptr), idle.conn.is_private()));
             let timeout = if is_first {
                 IDLE_TIMEOUT
             } else {
                 SPARE_TIMEOUT
             };
-            idle.reader.is_stale() || idle.since.elapsed() >= timeout
+            idle.conn.is_stale() || idle.since.elapsed() >= timeout
         };
         self.node.readers.close_idle(&self.metrics, is_expired);
     }
@@ -277,11 +322,11 @@ impl PooledReader<'_> {
         pool.idle.push_back(Idle {
             group: readers.group,
             slot: self.slot.take(),
-            reader,
+            conn: reader.into_connection(),
             since: Instant::now(),
         });
         if let Some(older) = pool.idle.iter().rev().nth(readers.node.caches_max) {
-            older.reader.release_cache();
+            older.conn.release_cache();
         }
         // The idle connection still counts as open.
         self.counted = false;

@@ -80,6 +80,8 @@ pub(super) struct Info {
     pub(super) saved: Option<Box<Saved>>,
     /// The serial number of the last backup that has passed its check since startup. Releases before 0.3.13 checked none.
     pub(super) checked_backup: Option<u64>,
+    /// How often the writer has changed the schema or the statistics since startup.
+    pub(super) schema_changes: u64,
     pub(super) recent: VecDeque<(u64, u128)>,
     /// Recent boundaries (see [`BOUNDARY`]), each with the database's hash at that index.
     pub(super) boundaries: VecDeque<(u64, u128)>,

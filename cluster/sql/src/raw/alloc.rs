@@ -38,8 +38,18 @@ pub(crate) const READS_MAX: u64 = 1 << 30;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Allowance {
     pub(crate) bytes: u64,
-    /// Whether the statement is a read. Reads also share [`READS_MAX`], and have no step budget.
-    pub(crate) read: bool,
+    pub(crate) kind: StatementKind,
+}
+
+/// Which other limits a statement's memory counts against.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StatementKind {
+    /// Its entry's step budget.
+    Write,
+    /// [`READS_MAX`].
+    Read,
+    /// Both, on a private connection.
+    Private,
 }
 
 /// Why a statement got no more memory.
@@ -123,7 +133,7 @@ thread_local! {
     /// Whether an allocation that is denied succeeds nevertheless.
     static INDISPENSABLE: Cell<bool> = const { Cell::new(false) };
     static ACCOUNT: RefCell<Account> = RefCell::new(Account {
-        allowance: Allowance { bytes: 0, read: false },
+        allowance: Allowance { bytes: 0, kind: StatementKind::Write },
         live: 0,
         blocks: HashMap::new(),
         denied: None,
@@ -141,7 +151,7 @@ impl Account {
         if self.live.saturating_add(extra_bytes) > self.allowance.bytes {
             return Err(Denied::Statement);
         }
-        if self.allowance.read && !READS.take(extra_bytes) {
+        if self.allowance.kind != StatementKind::Write && !READS.take(extra_bytes) {
             return Err(Denied::Reads);
         }
         self.live += extra_bytes;
@@ -153,7 +163,7 @@ impl Account {
     }
     fn credit(&mut self, bytes: u64) {
         self.live -= bytes;
-        if self.allowance.read {
+        if self.allowance.kind != StatementKind::Write {
             READS.credit(bytes);
         }
     }
@@ -164,7 +174,7 @@ impl Account {
             return false;
         }
         meter::work(bytes);
-        let result = if !self.allowance.read && meter::overdrawn() {
+        let result = if self.allowance.kind != StatementKind::Read && meter::overdrawn() {
             Err(Denied::Steps)
         } else {
             self.take(extra_bytes)

@@ -1,23 +1,19 @@
 //! Runs the statements of one entry atomically, inside a batch's transaction.
 
-use std::time::Instant;
-
-use orama_proto::limits::{SQL_ROWS_MAX, SQL_TRANSACTION_RESULT_MAX_BYTES};
+use orama_proto::limits::SQL_TRANSACTION_RESULT_MAX_BYTES;
 use orama_proto::sql::{
-    OpDone, OpKind, RowFormat, Rows, SchemaChecks, SessionState, SqlCode, SqlError, SqlOp,
-    SqlOutcome, SqlRules,
+    CommitCheck, OpDone, OpKind, SchemaChecks, SqlError, SqlOp, SqlOutcome, SqlRules, Stamp,
 };
-use rusqlite::Statement;
 
-use super::Item;
 use super::counters::CounterGuard;
 use super::drop_guard::DropGuard;
+use super::statement::{no_change, run_op, statement_of};
 use super::trigger_guard::TriggerGuard;
+use super::{Item, interactive};
 use crate::EngineFault;
 use crate::connection::{Connection, Failure};
-use crate::dump::{KeyPragma, inserts_document};
-use crate::raw::{self, TokenLists};
-use crate::rows::{self, Caps};
+use crate::dump::KeyPragma;
+use crate::raw;
 
 /// The result of an entry inside the transaction.
 pub(super) enum EntryResult {
@@ -35,17 +31,30 @@ pub(super) enum EntryResult {
 
 /// Runs an entry. The transaction is open.
 pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<EntryResult, EngineFault> {
-    // Record timings only on the replica where the caller waits.
-    conn.record_timings(item.needs_reply);
+    let rules = item.stamp.rules;
+    let interactive = CommitCheck::of(&item.transaction.ops, rules);
+    // Record timings only on the replica where the caller waits. A private connection has recorded its own.
+    conn.record_timings(item.needs_reply && interactive.is_none());
     // Skip platform-only transactions: their rules are usually older, so each would toggle the vector functions and
     // reload the schema.
     if has_tenant_ops(&item.transaction.ops) {
-        conn.offer_vectors(item.stamp.rules >= SqlRules::Search)?;
+        conn.offer_vectors(rules >= SqlRules::Search)?;
     }
+    let stamp = match &interactive {
+        Some((check, _)) => Stamp {
+            clock: check.clock,
+            seed: check.seed,
+            rules,
+        },
+        None => item.stamp,
+    };
     let result = conn
-        .begin_entry(&item.stamp, &item.transaction.limits)
+        .begin_entry(&stamp, &item.transaction.limits)
         .and_then(|()| record(conn, item.index))
-        .and_then(|()| ops(conn, &item.transaction.ops, item.stamp.rules))
+        .and_then(|()| match interactive {
+            Some((check, ops)) => interactive_ops(conn, ops, &check, rules),
+            None => ops(conn, &item.transaction.ops, rules),
+        })
         .and_then(|result| conn.settle_foreign_keys().map(|()| result));
     conn.end_entry();
     result
@@ -58,7 +67,7 @@ fn has_tenant_ops(ops: &[SqlOp]) -> bool {
 /// The rules that decide which platform tables an entry creates. They are as old as possible, because the database may
 /// be nearly full. The leader normally lowers them, but since [`SqlRules::Search`] not for an entry that also has
 /// tenant statements.
-fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
+pub(super) fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
     if rules < SqlRules::Search || !has_tenant_ops(ops) {
         return rules;
     }
@@ -69,7 +78,7 @@ fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
 
 /// Records the entry as applied, regardless of its outcome. It runs first, so that loading the schema costs no steps
 /// and `changes()` starts from a fixed value.
-pub(super) fn record(conn: &Connection, index: u64) -> Result<(), EngineFault> {
+pub(crate) fn record(conn: &Connection, index: u64) -> Result<(), EngineFault> {
     internal(
         conn,
         "UPDATE _orama_state SET applied = ?1 WHERE id = 1",
@@ -87,20 +96,8 @@ pub(super) fn internal(
     Ok(())
 }
 
-/// Splits an op into row format, session and statement. A prefix that the rules do not support stays in the statement,
-/// which then fails.
-fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, Option<SessionState>, &str) {
-    let (format, sql) = RowFormat::under(rules, &op.sql);
-    let (session, sql) = if rules >= SqlRules::Sessions {
-        SessionState::of(sql)
-    } else {
-        (None, sql)
-    };
-    (format, session, sql)
-}
-
 /// The PRAGMA about foreign keys that an op consists of, if it is one.
-fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
+pub(super) fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
     if op.kind == OpKind::Exec && op.args.is_empty() {
         KeyPragma::parse(statement_of(op, rules).2)
     } else {
@@ -154,12 +151,7 @@ fn handle_key_pragma(
         Some(KeyPragma::Defer(false)) => {}
         _ => return Ok(None),
     }
-    Ok(Some(OpDone {
-        kind: op.kind,
-        rows_affected: 0,
-        last_insert_id: conn.sql().last_insert_rowid(),
-        rows: None,
-    }))
+    Ok(Some(no_change(conn, op)))
 }
 
 fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult, EngineFault> {
@@ -233,8 +225,34 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
+    conclude(conn, results, error.map(|error| (failed, error)))
+}
+
+/// Runs an interactive transaction again.
+fn interactive_ops(
+    conn: &Connection,
+    ops: &[SqlOp],
+    check: &CommitCheck,
+    rules: SqlRules,
+) -> Result<EntryResult, EngineFault> {
+    internal(conn, "SAVEPOINT entry", &[])?;
+    let mut results = Vec::with_capacity(ops.len());
+    let failure = match interactive::replay(conn, ops, check, rules, &mut results) {
+        Ok(()) => None,
+        Err(Failure::Statement(error)) => Some((results.len() as u32, error)),
+        Err(Failure::Fault(fault)) => return Err(fault),
+    };
+    conclude(conn, results, failure)
+}
+
+/// Ends the entry's savepoint. `failure` has the position of the failed op.
+fn conclude(
+    conn: &Connection,
+    results: Vec<OpDone>,
+    failure: Option<(u32, SqlError)>,
+) -> Result<EntryResult, EngineFault> {
     let was_aborted = conn.is_autocommit();
-    let Some(error) = error else {
+    let Some((failed, error)) = failure else {
         if was_aborted {
             return Err(EngineFault::Io(
                 "the transaction ended without an error".to_owned(),
@@ -348,99 +366,4 @@ fn verify_before_platform(
         }
         _ => Ok(()),
     }
-}
-
-/// Runs one statement. `bytes_left` is the remaining size limit of the transaction's rows.
-fn run_op(
-    conn: &Connection,
-    op: &SqlOp,
-    rules: SqlRules,
-    has_keys_off: bool,
-    bytes_left: &mut usize,
-) -> Result<OpDone, Failure> {
-    let (format, session, sql) = statement_of(op, rules);
-    // Only imports may insert token lists. They turn foreign keys off and, unlike functions, send no session.
-    let token_lists = if rules < SqlRules::Sessions {
-        TokenLists::Anywhere
-    } else if has_keys_off && session.is_none() && inserts_document(sql) {
-        TokenLists::OutsideTriggers
-    } else {
-        TokenLists::Nowhere
-    };
-    let platform = (op.kind == OpKind::Own).then(|| conn.as_platform());
-    let mut statement = match platform {
-        Some(_) => conn.prepare_platform(sql)?,
-        None => conn.prepare(sql)?,
-    };
-    if statement.is_explain() != 0 {
-        // EXPLAIN is not deterministic: its output depends on this process's memory.
-        return Err(Failure::Statement(Connection::no_explain()));
-    }
-    if op.kind == OpKind::Query && !statement.readonly() {
-        return Err(SqlError::invalid("a query changes data: use kind exec").into());
-    }
-    if statement.column_names().any(is_generated_name) {
-        return Err(Failure::Statement(SqlError::invalid(
-            "SQLite makes up a name for one of several equal columns: give each a name of its own (AS)",
-        )));
-    }
-    rows::bind(conn, &mut statement, &op.args)?;
-    raw::begin_statement(conn.sql(), session.unwrap_or_default(), token_lists);
-    let changes_before = conn.sql().total_changes();
-    let started_at = Instant::now();
-    let add_timing = |statement: &Statement<'_>| {
-        if platform.is_none() {
-            conn.add_timing(sql, statement, started_at);
-        }
-    };
-    let rows = if statement.column_count() == 0 && op.kind != OpKind::Query {
-        let result = conn.run_tenant(|| statement.raw_execute());
-        add_timing(&statement);
-        result.map_err(|e| conn.failure(e))?;
-        None
-    } else {
-        let caps = Caps {
-            rows: SQL_ROWS_MAX,
-            bytes: *bytes_left,
-        };
-        let rows = conn.run_tenant(|| rows::collect(&mut statement, format, caps));
-        add_timing(&statement);
-        let rows = rows.map_err(|e| conn.failure(e))?;
-        if rows.truncated {
-            return Err(Failure::Statement(result_too_large(&rows)));
-        }
-        *bytes_left = bytes_left.saturating_sub(rows::bytes_of(&rows));
-        Some(rows)
-    };
-    drop(statement);
-    conn.verify_statement()?;
-    drop(platform);
-    conn.observe_filled_table()?;
-    conn.flush_search()?;
-    // Compare totals, because `changes()` keeps its old value after anything but INSERT, UPDATE or DELETE.
-    let changed = conn.sql().total_changes() != changes_before;
-    Ok(OpDone {
-        kind: op.kind,
-        rows_affected: if changed { conn.sql().changes() } else { 0 },
-        last_insert_id: conn.sql().last_insert_rowid(),
-        rows,
-    })
-}
-
-/// Whether SQLite may have generated a column name at random, as it does from the sixth duplicate in a subquery.
-fn is_generated_name(name: &str) -> bool {
-    let number = name.rsplit_once(':').map_or("", |(_, number)| number);
-    number.len() > 1 && number.bytes().all(|b| b.is_ascii_digit())
-}
-
-/// A transaction fails instead of truncating rows, so that it has no effects that the caller cannot see.
-fn result_too_large(rows: &Rows) -> SqlError {
-    let message = if rows.count as usize >= SQL_ROWS_MAX {
-        format!("the statement returns more than {SQL_ROWS_MAX} rows")
-    } else {
-        format!(
-            "the transaction returns more than {SQL_TRANSACTION_RESULT_MAX_BYTES} bytes of rows"
-        )
-    };
-    SqlError::new(SqlCode::PayloadTooLarge, message)
 }

@@ -6,6 +6,7 @@ mod counters;
 mod crash;
 mod faults;
 mod hostile;
+mod interactive;
 mod keys;
 mod memory;
 mod migrations;

@@ -111,15 +111,15 @@ fn memory_limit_is_equal_on_fresh_and_warm_connections() {
     let warm = warm_file.writer();
     warm.memory.set(raw::Allowance {
         bytes: u64::MAX,
-        read: false,
+        kind: raw::StatementKind::Write,
     });
     let mut number = 0;
     let mut outcomes = std::collections::HashSet::new();
     let mut run_on_both = |sql: &str, bytes: u64, steps: u64| {
         number += 1;
         let run = |conn: &Connection| {
-            let read = false;
-            conn.memory.set(raw::Allowance { bytes, read });
+            let kind = raw::StatementKind::Write;
+            conn.memory.set(raw::Allowance { bytes, kind });
             let limits = SqlLimits { steps, ..LIMITS };
             let result = entry_with(conn, number, &limits, &[(sql, &[])])
                 .map_err(|failure| format!("{failure:?}"));

@@ -4,7 +4,7 @@ use super::*;
 
 const WRITE: Allowance = Allowance {
     bytes: 100 << 10,
-    read: false,
+    kind: StatementKind::Write,
 };
 const KIB: c_int = 1 << 10;
 
@@ -93,7 +93,7 @@ fn allocation_beyond_the_step_budget_is_denied() {
     }
     meter::begin(0);
     let read = Allowance {
-        read: true,
+        kind: StatementKind::Read,
         ..WRITE
     };
     let (block, denied) = watched(read, || malloc(20 * KIB));

@@ -1,6 +1,7 @@
 //! Full-text tables: what tenants can do with them, and what they cannot.
 
 mod dumps;
+mod interactive;
 mod replicas;
 
 use std::sync::Arc;

@@ -56,15 +56,15 @@ const STATEMENTS: &[&str] = &[
     "SELECT changes() AS c, last_insert_rowid() AS l",
 ];
 
-struct Random(u64);
+pub(super) struct Random(pub(super) u64);
 
 impl Random {
-    fn below(&mut self, end: usize) -> usize {
+    pub(super) fn below(&mut self, end: usize) -> usize {
         self.0 += 1;
         xxhash_rust::xxh3::xxh3_64(&self.0.to_le_bytes()) as usize % end
     }
 
-    fn statement(&mut self) -> SqlOp {
+    pub(super) fn statement(&mut self) -> SqlOp {
         let sql = STATEMENTS[self.below(STATEMENTS.len())];
         let words: String = (0..self.below(30))
             .map(|_| format!("w{} ", self.below(40)))
@@ -73,7 +73,7 @@ impl Random {
         exec(&sql.replace('#', &number).replace('$', &words))
     }
 
-    fn entry(&mut self) -> SqlTransaction {
+    pub(super) fn entry(&mut self) -> SqlTransaction {
         if self.below(60) == 0 {
             return transaction(vec![op(OpKind::Own, COMPACT, vec![])]);
         }
@@ -89,7 +89,7 @@ impl Random {
 }
 
 /// The owner and the number of cells of every page.
-fn pages(db: &Db) -> String {
+pub(super) fn pages(db: &Db) -> String {
     let sql = "SELECT group_concat(pageno || name || path || ncell || ' ' || payload)
         || (SELECT * FROM pragma_page_count) FROM dbstat";
     let conn = rusqlite::Connection::open(db.path()).unwrap();
