@@ -20,8 +20,8 @@ pub mod recovery;
 
 pub use blobs::{BlobError, BlobNet, BlobStore};
 pub use data::{
-    DataError, DataGroups, DatabaseStatus, Export, HistoryError, QueryResponse, Restored, SqlQuery,
-    Written,
+    DataError, DataGroups, DatabaseStatus, Export, HistoryError, Progress, QueryResponse, Restored,
+    SqlQuery, Transaction, TransactionError, Written,
 };
 pub use data_dir::{DataDir, DataDirError};
 pub use erasure::Erasure;
@@ -42,8 +42,8 @@ pub use orama_sql::SqlErrorKind;
 pub use orama_sql::disk::{free_bytes, free_ratio, has_space_for_bulk};
 pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, SQL_STACK_BYTES, SessionUse, SqlLines, SqlSpan,
-    SqlStatement, SqlTooLong, builds_index, explain_limit_failure, first_word, is_comment,
-    number_parameters, pragma_rejection, rewrite_limit, split_sql, sql_statements,
+    SqlStatement, SqlTooLong, TransactionControl, builds_index, explain_limit_failure, first_word,
+    is_comment, number_parameters, pragma_rejection, rewrite_limit, split_sql, sql_statements,
     tokens_and_comments, turns_foreign_keys_off, unquoted, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

@@ -139,6 +139,11 @@ impl Bursts {
         }
     }
 
+    /// Sends the held calls now, so that the next call is not held behind them.
+    pub(super) fn flush(&self) {
+        self.send(self.state.lock().open.take());
+    }
+
     /// Dropping the burst releases its calls.
     fn send(&self, burst: Option<Burst>) {
         if let Some(burst) = burst {

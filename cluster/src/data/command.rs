@@ -41,6 +41,7 @@ const RULES: [SqlRules; SqlRules::NEWEST as usize + 1] = [
     SqlRules::KeptCounters,
     SqlRules::DeclaredTypes,
     SqlRules::Cascades,
+    SqlRules::Interactive,
 ];
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;

@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use orama_proto::durable_objects::{ClassId, ObjectId, ObjectKey};
 use orama_proto::sql::{
-    DatabaseId, OpDone, OpKind, ReadLevel, ReadOptions, Rows, SqlCode, SqlError, SqlHint,
-    SqlLimits, SqlOp, SqlOutcome, SqlRules, SqlTransaction, SqlValue, StatementStats,
+    CommitCheck, DatabaseId, OpDone, OpKind, ReadLevel, ReadOptions, Rows, SavepointOp, SqlCode,
+    SqlError, SqlHint, SqlLimits, SqlOp, SqlOutcome, SqlRules, SqlTransaction, SqlValue,
+    StatementStats,
 };
 use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp};
 use serde_bytes::ByteBuf;
 
 use super::command::{Command, Reply};
-use super::wire::{self, Copied, CopyFor, Request, Response};
+use super::wire::{
+    self, Copied, CopyFor, Progress, Request, Response, TransactionCall, TransactionId,
+};
 use super::{DatabaseStatus, Expect, SqlQuery};
 use crate::golden::{Golden, has_every_variant};
 
@@ -170,6 +173,8 @@ fn golden_entries() {
         (17, SqlRules::Migrations, "transaction-migrations"),
         (18, SqlRules::KeptCounters, "transaction-kept-counters"),
         (19, SqlRules::DeclaredTypes, "transaction-declared-types"),
+        (20, SqlRules::Cascades, "transaction-cascades"),
+        (21, SqlRules::Interactive, "transaction-interactive"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;
@@ -321,7 +326,41 @@ fn golden_data_requests() {
         group: GROUP,
         database: database(),
     };
+    let interactive = |call| Request::Transaction {
+        id: TransactionId([7; 16]),
+        call,
+    };
+    let begin = TransactionCall::Begin {
+        group: GROUP,
+        first: transaction(),
+        takes_lock: true,
+    };
+    let check = CommitCheck {
+        clock: Timestamp(300),
+        seed: [7; 16],
+        digest: [8; 32],
+    };
+    let savepoints = [
+        SavepointOp::Create,
+        SavepointOp::RollBack,
+        SavepointOp::Release,
+    ];
+    let savepoints = TransactionCall::Run(savepoints.map(SavepointOp::op).into());
     let requests = [
+        ("interactive-begin", interactive(begin)),
+        ("interactive-run", interactive(savepoints)),
+        (
+            "interactive-commit",
+            interactive(TransactionCall::Commit(vec![check.op()])),
+        ),
+        (
+            "interactive-release-lock",
+            interactive(TransactionCall::ReleaseLock),
+        ),
+        (
+            "interactive-roll-back",
+            interactive(TransactionCall::RollBack),
+        ),
         ("rewrite-space", rewrite_space),
         ("history", history),
         ("past-export", past(wire::PointInTimeOperation::Export)),
@@ -421,7 +460,14 @@ fn golden_data_responses() {
             statement: "RESTORE".into(),
         }],
     };
+    let progress = Progress {
+        results: vec![Err(error(SqlCode::ConstraintViolation))],
+        has_written: true,
+        lost_lock: false,
+        waited: Duration::from_millis(1500),
+    };
     let responses = [
+        ("progress", Response::Progress(progress)),
         ("history", Response::History(history)),
         ("before", Response::Before(Some(Timestamp(300)))),
         ("rejected", Response::Rejected(error(SqlCode::Internal))),

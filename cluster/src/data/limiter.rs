@@ -1,4 +1,4 @@
-//! Limits concurrent reads and database copies, per node and per namespace, so that one busy namespace cannot
+//! Limits concurrent reads, database copies and open transactions, per node and per namespace, so that one busy namespace cannot
 //! starve the others.
 
 use std::collections::HashMap;
@@ -20,6 +20,8 @@ pub(super) struct Limits {
     pub(super) per_namespace: usize,
     /// How many may wait on a node, at most half of them from one namespace. Further requests are rejected.
     pub(super) waiting: usize,
+    /// Whether a namespace's first is exempt from the node's limit.
+    pub(super) spares_first: bool,
 }
 
 /// The limits of reads.
@@ -27,6 +29,7 @@ pub(super) const READS: Limits = Limits {
     per_node: 64,
     per_namespace: 32,
     waiting: 4096,
+    spares_first: false,
 };
 
 /// Why no permit was granted.
@@ -56,7 +59,7 @@ pub(super) struct ConcurrencyLimiter {
 pub(super) struct Permit {
     _reservation: Reservation,
     _share: OwnedSemaphorePermit,
-    _node_slot: OwnedSemaphorePermit,
+    _node_slot: Option<OwnedSemaphorePermit>,
 }
 
 /// One running or waiting read, counted for its namespace until this is dropped.
@@ -129,14 +132,15 @@ impl ConcurrencyLimiter {
         deadline: Instant,
     ) -> Result<Permit, NoPermit> {
         let (reservation, semaphore, namespace_users) = self.enter(namespace);
-        if let Ok(share) = Arc::clone(&semaphore).try_acquire_owned()
-            && let Ok(node_slot) = Arc::clone(&self.node_slots).try_acquire_owned()
-        {
-            return Ok(Permit {
-                _reservation: reservation,
-                _share: share,
-                _node_slot: node_slot,
-            });
+        if let Ok(share) = Arc::clone(&semaphore).try_acquire_owned() {
+            let node_slot = Arc::clone(&self.node_slots).try_acquire_owned().ok();
+            if node_slot.is_some() || (self.limits.spares_first && namespace_users == 0) {
+                return Ok(Permit {
+                    _reservation: reservation,
+                    _share: share,
+                    _node_slot: node_slot,
+                });
+            }
         }
         let already_waiting = self.waiting.fetch_add(1, Ordering::AcqRel);
         self.gauge.inc();
@@ -155,7 +159,7 @@ impl ConcurrencyLimiter {
             Ok(Some((share, node_slot))) => Ok(Permit {
                 _reservation: reservation,
                 _share: share,
-                _node_slot: node_slot,
+                _node_slot: Some(node_slot),
             }),
             _ => Err(NoPermit::TimedOut),
         }

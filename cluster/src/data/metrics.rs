@@ -28,6 +28,18 @@ orama_proto::metrics! {
         pub(super) databases_limited: IntGauge("orama_sql_databases_limited"),
         /// Bytes of transactions queued in this leader's write scheduler.
         pub(super) waiting_bytes: IntGauge("orama_sql_waiting_bytes"),
+        /// Interactive transactions that are open on this leader.
+        pub(super) open_transactions: IntGauge("orama_sql_interactive_open"),
+        /// Interactive transactions that wait for this leader to have fewer open ones.
+        pub(super) queued_transactions: IntGauge("orama_sql_interactive_queued"),
+        /// Time that interactive transactions waited for their database's lock on this leader.
+        pub(super) lock_wait_seconds: Histogram("orama_sql_lock_wait_seconds", &seconds()),
+        /// Interactive transactions that reached a limit on this leader. With idle and hold they lost the lock. With
+        /// lock_wait and open they did not begin.
+        pub(super) transaction_limits: Counters(
+            "orama_sql_interactive_limits_total",
+            &[("limit", &["idle", "hold", "lock_wait", "open"])],
+        ),
         /// Reads requested on this node, by consistency level and result.
         reads: Counters(
             "orama_sql_reads_total",

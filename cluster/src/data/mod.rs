@@ -16,6 +16,7 @@ mod erasure;
 #[cfg(test)]
 mod golden_tests;
 mod history;
+mod interactive;
 mod inventory;
 mod leader_hints;
 mod limit_cause;
@@ -77,12 +78,14 @@ pub use adoption::{AdoptionError, DatabaseUpload};
 pub(crate) use bursts::Recipient;
 pub use copies::Export;
 pub use history::{Histories, HistoryError, Restored};
+pub use interactive::{Transaction, TransactionError};
 pub(crate) use inventory::{Inventory, RestoreCopy};
 pub use limit_cause::LimitCause;
 pub use reads::{QueryResponse, SqlQuery};
 pub(crate) use registers::LIVE_RECORD_KEY;
 pub use sql::Written;
 pub use status::DatabaseStatus;
+pub use wire::Progress;
 
 /// A register or a database cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -238,6 +241,8 @@ struct Inner {
     limiter: Arc<ConcurrencyLimiter>,
     threads: Threads,
     writes: Arc<Writes>,
+    /// The interactive transactions that run on this node.
+    transactions: Arc<interactive::OpenTransactions>,
     /// The memory budget for the queued writes of all groups.
     waiting: Arc<QueueBudget>,
     copies: Copies,
@@ -300,6 +305,7 @@ impl DataGroups {
             )),
             threads: Threads::new(limiter::READS.per_node),
             writes: Arc::new(Writes::new(metrics.clone())),
+            transactions: interactive::OpenTransactions::start(metrics.clone()),
             waiting: QueueBudget::new(scheduler::WAITING_NODE_BYTES_MAX, &metrics),
             copies: Copies::new(&options.dir, &metrics.reads_waiting),
             transfers: Transfers::new(metrics.clone()),

@@ -137,6 +137,7 @@ impl DataGroups {
             Request::Leader { group } => Ok(Response::Leader(
                 self.0.groups.get(group).and_then(|it| it.leader()),
             )),
+            Request::Transaction { id, call } => self.host_call(id, call, deadline).await,
             Request::Databases { group } => {
                 let databases = self.databases_here(group).await;
                 databases.map(Response::Databases).ok_or(no_replica(group))
@@ -421,7 +422,7 @@ fn no_replica(group: GroupId) -> DataError {
 }
 
 /// Turns the response to a write into its result.
-fn outcome(response: Response, group: GroupId) -> Result<Response, DataError> {
+pub(super) fn outcome(response: Response, group: GroupId) -> Result<Response, DataError> {
     match response {
         Response::Done | Response::Written { .. } => Ok(response),
         Response::Differs(value) => Err(DataError::Differs(value)),

@@ -367,7 +367,7 @@ impl DataGroups {
         }
     }
 
-    async fn read_failed(
+    pub(super) async fn read_failed(
         &self,
         group: GroupId,
         replica: &Replica,

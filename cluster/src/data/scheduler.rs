@@ -7,11 +7,15 @@
 //!
 //! A write's cost is estimated from recent writes of the same shape (`costs`).
 //!
+//! An interactive transaction takes the database's lock here. It gets it when no write to the tenant's tables is in
+//! flight, and such writes wait until it lets go. The lock only avoids conflicts, so losing it is safe.
+//!
 //! This state is local to the leader and to one term. It is not replicated and never affects what an entry does.
 //! Entries that this node did not admit (as a follower, or during replay) are not counted.
 
 mod account;
 mod costs;
+mod queue;
 mod queue_budget;
 #[cfg(test)]
 mod tests;
@@ -26,9 +30,11 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::metrics::Metrics;
-use super::shape::Shape;
-use account::{Account, Waiter};
+use super::shape::{Access, Shape, Write};
+use super::wire::TransactionId;
+use account::Account;
 use orama_raft::{Admission, AdmissionPermit};
+use queue::{Queue, Waiter};
 pub(super) use queue_budget::QueueBudget;
 
 /// The limit on the total expected duration of a group's in-flight writes.
@@ -62,8 +68,8 @@ pub(super) struct WriteScheduler {
     metrics: Metrics,
 }
 
-/// The accounts of a group's databases. A database with queued writes always has a write in flight, whose completion
-/// admits them.
+/// The accounts of a group's databases. A database with queued writes or transactions always has a write in flight or
+/// a holder of its lock, whose end admits them.
 #[derive(Default)]
 struct State {
     term: u64,
@@ -78,13 +84,18 @@ struct State {
     reported: i64,
 }
 
-/// An admitted write.
+/// An admitted write, or a granted lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Ticket {
     id: DatabaseId,
     term: u64,
-    expected: Duration,
-    bytes: usize,
+    holding: Holding,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Holding {
+    Window { write: Write, expected: Duration },
+    Lock,
 }
 
 /// A waiting write whose turn has come.
@@ -104,7 +115,7 @@ enum Decision {
     Unknown,
 }
 
-/// Releases a write's slot on drop.
+/// Releases a write's slot or the lock on drop.
 struct WritePermit {
     scheduler: Arc<WriteScheduler>,
     ticket: Ticket,
@@ -126,19 +137,51 @@ impl WriteScheduler {
         })
     }
 
-    /// Requests admission for a write of this many bytes, on the leader of this term.
-    pub(super) fn admit(
+    /// Requests admission for a write, on the leader of this term.
+    pub(super) fn admit(self: &Arc<Self>, id: DatabaseId, write: Write, term: u64) -> Admission {
+        self.request(&id, term, |state, now| {
+            state.decide(&id, write, now, &self.budget)
+        })
+    }
+
+    /// Requests the database's lock for a transaction whose first statements have this many bytes. The transaction's
+    /// commit is admitted while it holds the permit.
+    pub(super) fn lock(
         self: &Arc<Self>,
-        id: DatabaseId,
-        shape: Shape,
+        id: &DatabaseId,
+        transaction: TransactionId,
         bytes: usize,
         term: u64,
+    ) -> Admission {
+        let write = Write {
+            shape: Shape(0),
+            access: Access::Commit(transaction),
+            bytes,
+        };
+        self.request(id, term, |state, now| {
+            state.decide_lock(id, write, now, &self.budget)
+        })
+    }
+
+    /// Whether a write or a transaction waits for the database's lock.
+    pub(super) fn is_lock_wanted(&self, id: &DatabaseId) -> bool {
+        self.state.lock().accounts.get(id).is_some_and(|account| {
+            let mut waiters = account.transactions.iter().chain(account.blocked.iter());
+            waiters.any(|waiter| !waiter.to.is_closed())
+        })
+    }
+
+    fn request(
+        self: &Arc<Self>,
+        id: &DatabaseId,
+        term: u64,
+        decide: impl FnOnce(&mut State, Instant) -> Decision,
     ) -> Admission {
         let now = Instant::now();
         let (decision, old_accounts) = {
             let mut state = self.state.lock();
             let old_accounts = state.enter_term(term);
-            let decision = state.decide(&id, shape, bytes, now, &self.budget);
+            let decision = decide(&mut state, now);
             self.update_gauge(&mut state);
             (decision, old_accounts)
         };
@@ -160,7 +203,7 @@ impl WriteScheduler {
             }
             Decision::Rejected(retry_after) => {
                 waits.with_label_values(&["refused"]).inc();
-                self.log_rejection(&id, now);
+                self.log_rejection(id, now);
                 Admission::Busy(retry_after)
             }
             Decision::QueueFull => {
@@ -237,8 +280,7 @@ impl State {
     fn decide(
         &mut self,
         id: &DatabaseId,
-        shape: Shape,
-        bytes: usize,
+        write: Write,
         now: Instant,
         budget: &Arc<QueueBudget>,
     ) -> Decision {
@@ -252,55 +294,80 @@ impl State {
             return Decision::Unknown;
         };
         account.seen = now;
-        let expected = account.costs.estimate(shape);
-        if account.waiting.is_empty() && account.fits(expected, bytes, self.active) {
+        let expected = account.costs.estimate(write.shape);
+        if account.blocks(write.access) {
+            return enqueue(&mut account.blocked, write, expected, budget);
+        }
+        if account.waiting.is_empty() && account.fits(expected, write.bytes, self.active) {
             self.active += u32::from(account.in_flight == 0);
-            return Decision::Admitted(account.begin(id, self.term, expected, bytes));
+            return Decision::Admitted(account.begin(id, self.term, write));
         }
-        let ahead = u32::try_from(account.waiting.len()).unwrap_or(u32::MAX);
-        let [min_delay, max_delay] = RETRY_DELAY;
-        let retry_after = expected.saturating_mul(ahead).clamp(min_delay, max_delay);
-        if !account.has_room(bytes) {
-            return Decision::Rejected(retry_after);
+        let decision = enqueue(&mut account.waiting, write, expected, budget);
+        if matches!(decision, Decision::Wait(..)) {
+            self.limited += i64::from(!std::mem::replace(&mut account.is_limited, true));
         }
-        let Some(reservation) = budget.enter(bytes) else {
-            return Decision::QueueFull;
-        };
-        let (to, permit) = oneshot::channel();
-        account.enqueue(Waiter {
-            to,
-            shape,
-            reservation,
-        });
-        self.limited += i64::from(!std::mem::replace(&mut account.is_limited, true));
-        Decision::Wait(permit, retry_after)
+        decision
     }
 
-    /// Completes a write. Returns the queued writes that now fit, and how many had given up.
+    /// Grants the lock, or queues or rejects the transaction. It gets an account even beyond the limit, because open
+    /// transactions have a limit of their own.
+    fn decide_lock(
+        &mut self,
+        id: &DatabaseId,
+        write: Write,
+        now: Instant,
+        budget: &Arc<QueueBudget>,
+    ) -> Decision {
+        if !self.accounts.contains_key(id) {
+            self.sweep(now);
+        }
+        let account = self.accounts.entry(id.clone());
+        let account = account.or_insert_with(|| Account::new(now));
+        account.seen = now;
+        if account.transactions.is_empty() && account.can_be_locked() {
+            return Decision::Admitted(account.lock(id, self.term, write.access));
+        }
+        enqueue(&mut account.transactions, write, Duration::ZERO, budget)
+    }
+
+    /// Completes a write or frees the lock. Returns the waiters whose turn has come, and how many had given up.
     fn finish_write(&mut self, ticket: &Ticket, now: Instant) -> (Vec<Granted>, u64) {
-        let account = self.accounts.get_mut(&ticket.id);
+        let id = &ticket.id;
+        let account = self.accounts.get_mut(id);
         let Some(account) = account.filter(|_| ticket.term == self.term) else {
             return (Vec::new(), 0);
         };
+        let others = self.active - u32::from(account.in_flight > 0);
         account.end(ticket, now);
+        let mut abandoned = account.transactions.drop_abandoned();
+        if !account.blocks(Access::Tenant) {
+            account.waiting.append(&mut account.blocked);
+        }
         let mut granted = Vec::new();
-        let mut abandoned = account.drop_abandoned();
-        while let Some(next) = account.waiting.front() {
-            let expected = account.costs.estimate(next.shape);
-            let bytes = next.reservation.bytes;
-            if !account.fits(expected, bytes, self.active) {
+        loop {
+            abandoned += account.waiting.drop_abandoned();
+            let fits = account.waiting.iter().next().is_some_and(|next| {
+                let expected = account.costs.estimate(next.write.shape);
+                account.fits(expected, next.write.bytes, others + 1)
+            });
+            let Some(Waiter { to, write, .. }) = fits.then(|| account.waiting.pop()).flatten()
+            else {
                 break;
-            }
-            if let Some(Waiter { to, .. }) = account.dequeue() {
-                let ticket = account.begin(&ticket.id, self.term, expected, bytes);
-                granted.push(Granted { to, ticket });
-            }
-            abandoned += account.drop_abandoned();
+            };
+            let ticket = account.begin(id, self.term, write);
+            granted.push(Granted { to, ticket });
         }
-        self.active -= u32::from(account.in_flight == 0);
-        if account.waiting.is_empty() {
-            self.limited -= i64::from(std::mem::take(&mut account.is_limited));
+        if !account.transactions.is_empty()
+            && account.can_be_locked()
+            && let Some(Waiter { to, write, .. }) = account.transactions.pop()
+        {
+            let ticket = account.lock(id, self.term, write.access);
+            granted.push(Granted { to, ticket });
         }
+        self.active = others + u32::from(account.in_flight > 0);
+        let is_limited = !account.waiting.is_empty();
+        let was_limited = std::mem::replace(&mut account.is_limited, is_limited);
+        self.limited += i64::from(is_limited) - i64::from(was_limited);
         (granted, abandoned)
     }
 
@@ -321,4 +388,29 @@ impl State {
             self.accounts.retain(|_, account| !account.is_idle(now));
         }
     }
+}
+
+/// Adds a write to a queue, in which each is expected to take this long.
+fn enqueue(
+    queue: &mut Queue,
+    write: Write,
+    expected: Duration,
+    budget: &Arc<QueueBudget>,
+) -> Decision {
+    let ahead = u32::try_from(queue.len()).unwrap_or(u32::MAX);
+    let [min_delay, max_delay] = RETRY_DELAY;
+    let retry_after = expected.saturating_mul(ahead).clamp(min_delay, max_delay);
+    if !queue.has_room(write.bytes) {
+        return Decision::Rejected(retry_after);
+    }
+    let Some(_reservation) = budget.enter(write.bytes) else {
+        return Decision::QueueFull;
+    };
+    let (to, permit) = oneshot::channel();
+    queue.push(Waiter {
+        to,
+        write,
+        _reservation,
+    });
+    Decision::Wait(permit, retry_after)
 }

@@ -2,11 +2,12 @@
 //! the same time, which lets the `scheduler` estimate their cost.
 
 use orama_proto::RequestId;
-use orama_proto::sql::{DatabaseId, OpKind, SqlLimits, SqlTransaction};
+use orama_proto::sql::{CommitCheck, DatabaseId, OpKind, SqlLimits, SqlTransaction};
 use serde::Deserialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::command::{self, KIND_TRANSACTION, STAMP, VERSION};
+use super::wire::TransactionId;
 
 /// Hash of the statements' texts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -22,7 +23,25 @@ pub(super) fn from_transaction(transaction: &SqlTransaction) -> Shape {
     Shape(texts.fold(0, add))
 }
 
-/// A borrowed [`orama_proto::sql::SqlValue`], which is decoded only to skip it.
+/// How a write relates to the database's lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    /// It changes only the platform's tables, which no interactive transaction reads.
+    Platform,
+    Tenant,
+    /// It commits this interactive transaction.
+    Commit(TransactionId),
+}
+
+/// What the scheduler knows of a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Write {
+    pub(super) shape: Shape,
+    pub(super) access: Access,
+    pub(super) bytes: usize,
+}
+
+/// A borrowed [`orama_proto::sql::SqlValue`].
 #[derive(Deserialize)]
 #[expect(dead_code, reason = "arguments have no part in the shape")]
 enum Value<'a> {
@@ -36,7 +55,6 @@ enum Value<'a> {
 }
 
 #[derive(Deserialize)]
-#[expect(dead_code, reason = "arguments have no part in the shape")]
 struct Op<'a> {
     kind: OpKind,
     sql: &'a str,
@@ -55,8 +73,23 @@ struct Transaction<'a> {
     ops: Vec<Op<'a>>,
 }
 
-/// The shape of an entry, read without copying it; `None` if it is not a transaction.
-pub(super) fn from_entry(entry: &[u8]) -> Option<(DatabaseId, Shape)> {
+fn access(ops: &[Op<'_>]) -> Access {
+    if let Some(last) = ops.last().filter(|op| op.sql == CommitCheck::TEXT)
+        && let Some(Value::Blob(seed)) = last.args.first()
+        && let Ok(seed) = (*seed).try_into()
+    {
+        return Access::Commit(TransactionId(seed));
+    }
+    let is_platforms = |op: &Op<'_>| op.kind == OpKind::Own && !orama_sql::is_rewrite(op.sql);
+    if ops.iter().all(is_platforms) {
+        Access::Platform
+    } else {
+        Access::Tenant
+    }
+}
+
+/// Describes an entry without copying it; `None` if it is not a transaction.
+pub(super) fn from_entry(entry: &[u8]) -> Option<(DatabaseId, Write)> {
     let (head, body) = entry.split_at_checked(STAMP.end)?;
     if head[0] != VERSION || head[1] != KIND_TRANSACTION {
         return None;
@@ -64,7 +97,12 @@ pub(super) fn from_entry(entry: &[u8]) -> Option<(DatabaseId, Shape)> {
     let read = bincode::serde::borrow_decode_from_slice(body, command::config());
     let (transaction, _): (Transaction<'_>, usize) = read.ok()?;
     let shape = transaction.ops.iter().map(|op| op.sql).fold(0, add);
-    Some((transaction.database, Shape(shape)))
+    let write = Write {
+        shape: Shape(shape),
+        access: access(&transaction.ops),
+        bytes: entry.len(),
+    };
+    Some((transaction.database, write))
 }
 
 #[cfg(test)]
@@ -92,6 +130,33 @@ mod tests {
     }
 
     #[test]
+    fn only_entries_that_leave_the_tenants_tables_alone_pass_the_lock() {
+        let access_of = |ops: &[(OpKind, &str)], check: Option<CommitCheck>| {
+            let texts = Vec::from_iter(ops.iter().map(|(_, sql)| *sql));
+            let mut entry = transaction(&texts, Vec::new());
+            for (op, (kind, _)) in entry.ops.iter_mut().zip(ops) {
+                op.kind = *kind;
+            }
+            entry.ops.extend(check.map(|check| check.op()));
+            let bytes = Command::encode_transaction(&entry).unwrap();
+            from_entry(&bytes).unwrap().1.access
+        };
+        let own = (OpKind::Own, "DELETE FROM _orama_events");
+        let tenants = (OpKind::Exec, "DELETE FROM t");
+        assert_eq!(access_of(&[own], None), Access::Platform);
+        assert_eq!(access_of(&[own, tenants], None), Access::Tenant);
+        let compaction = (OpKind::Own, orama_sql::COMPACT);
+        assert_eq!(access_of(&[compaction], None), Access::Tenant);
+        let check = CommitCheck {
+            clock: Timestamp(1),
+            seed: [3; 16],
+            digest: [4; 32],
+        };
+        let commit = Access::Commit(TransactionId([3; 16]));
+        assert_eq!(access_of(&[tenants, own], Some(check)), commit);
+    }
+
+    #[test]
     fn shape_depends_on_statements_but_not_on_arguments() {
         let args = vec![
             SqlValue::Null,
@@ -108,7 +173,7 @@ mod tests {
             assert_eq!(from_transaction(&plain), from_transaction(&bound));
             for transaction in [plain, bound] {
                 let entry = Command::encode_transaction(&transaction).unwrap();
-                let (id, shape) = from_entry(&entry).unwrap();
+                let (id, Write { shape, .. }) = from_entry(&entry).unwrap();
                 assert_eq!(
                     (id, shape),
                     (transaction.database.clone(), from_transaction(&transaction))

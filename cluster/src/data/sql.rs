@@ -43,15 +43,19 @@ impl DataGroups {
         let started = Instant::now();
         let deadline = deadline.min(started + transaction.limits.time());
         let result = self.write(transaction, deadline).await;
+        self.count_write(&result, started);
+        result
+    }
+
+    pub(super) fn count_write(&self, result: &Result<Written, DataError>, started: Instant) {
         let committed = |w: &Written| matches!(w.outcome, SqlOutcome::Committed(_));
         let metrics = &self.0.metrics;
-        metrics.transaction(&result, result.as_ref().is_ok_and(committed));
+        metrics.transaction(result, result.as_ref().is_ok_and(committed));
         if result.is_ok() {
             metrics
                 .write_seconds
                 .observe(started.elapsed().as_secs_f64());
         }
-        result
     }
 
     pub(super) async fn write(

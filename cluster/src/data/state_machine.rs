@@ -92,7 +92,7 @@ pub(super) struct DataStateMachine {
     node: NodeShared,
     stamper: Stamper,
     is_stale: IsStaleDatabase,
-    scheduler: Arc<WriteScheduler>,
+    pub(super) scheduler: Arc<WriteScheduler>,
     log: OnceLock<Arc<dyn CommandLog>>,
     databases: RwLock<Option<Arc<Databases>>>,
     /// Seeded at random, so that a tenant cannot choose a name that shares another tenant's queue.
@@ -395,7 +395,7 @@ impl DiskMachine for DataStateMachine {
         match shape::from_entry(command) {
             // The outcome comes from the leader's database, so the write would commit and be reported as unknown.
             Some((id, _)) if self.is_fenced(&id) => Admission::OtherLeader,
-            Some((id, shape)) => self.scheduler.admit(id, shape, command.len(), term),
+            Some((id, write)) => self.scheduler.admit(id, write, term),
             None => Admission::Now(None),
         }
     }

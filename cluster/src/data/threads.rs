@@ -68,7 +68,8 @@ impl Threads {
         receiver.await.ok()
     }
 
-    fn submit(&self, work: Work) {
+    /// Runs `work` without waiting for it.
+    pub(super) fn submit(&self, work: Work) {
         let mut state = self.shared.state.lock();
         state.queue.push_back(work);
         // A notified thread counts as idle until it wakes. Each job needs its own idle thread, or it would wait behind

@@ -5,11 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::{
-    DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOutcome, SqlTransaction, StatementStats,
+    DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOp, SqlOutcome, SqlTransaction,
+    StatementStats,
 };
 use orama_proto::sql_history::DatabaseHistory;
 use orama_proto::{GroupId, NodeId, Timestamp, record};
-use orama_sql::RestoreFile;
+use orama_sql::{RestoreFile, StatementResult};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -47,6 +48,38 @@ pub(super) enum PointInTimeOperation {
         tables: Vec<String>,
         limits: SqlLimits,
     },
+}
+
+/// The random id of an interactive transaction, which is also the seed of its `random()`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct TransactionId(pub(super) [u8; 16]);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum TransactionCall {
+    /// Opens it on the group's leader, and runs its first ops. Another replica responds with `Leader`.
+    Begin {
+        group: GroupId,
+        first: SqlTransaction,
+        takes_lock: bool,
+    },
+    Run(Vec<SqlOp>),
+    /// Proposes its entry, with these ops at the end.
+    Commit(Vec<SqlOp>),
+    ReleaseLock,
+    RollBack,
+}
+
+/// The result of an interactive transaction's ops.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Progress {
+    /// One for each op, up to the first that failed.
+    pub results: Vec<StatementResult>,
+    /// Whether a commit needs an entry.
+    pub(super) has_written: bool,
+    /// Whether the lock was taken from the transaction before this call.
+    pub lost_lock: bool,
+    /// How long this call waited for the lock.
+    pub waited: Duration,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -130,12 +163,25 @@ pub(super) enum Request {
     },
     /// The leader that the receiver follows.
     Leader { group: GroupId },
+    /// A step of an interactive transaction that the receiver runs. It is never sent twice.
+    Transaction {
+        id: TransactionId,
+        call: TransactionCall,
+    },
 }
 
 impl Request {
     /// Whether sending the request twice could change something twice.
     pub(super) fn is_write(&self) -> bool {
-        matches!(self, Self::Set { .. } | Self::Execute { .. })
+        matches!(
+            self,
+            Self::Set { .. }
+                | Self::Execute { .. }
+                | Self::Transaction {
+                    call: TransactionCall::Commit(_),
+                    ..
+                }
+        )
     }
 }
 
@@ -190,7 +236,7 @@ pub(super) enum Response {
     History(DatabaseHistory),
     /// The receiver's history only begins at this time, or it has none.
     Before(Option<Timestamp>),
-    /// A restore was rejected, and changed nothing.
+    /// A restore or an interactive transaction was rejected, and changed nothing.
     Rejected(SqlError),
     /// A restore was applied at this time.
     Restored(Timestamp),
@@ -200,6 +246,8 @@ pub(super) enum Response {
     /// The receiver cannot tell what its database held at that time.
     AmbiguousTime,
     FutureTime,
+    /// An interactive transaction continues. If it cannot, the response is `Rejected`.
+    Progress(Progress),
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, String> {

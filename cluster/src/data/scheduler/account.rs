@@ -1,38 +1,34 @@
-//! The scheduler's state for one database: writes in flight and queued writes.
+//! The scheduler's state for one database: writes in flight, queued writes, and the lock of interactive transactions.
 
-use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
-use tokio::sync::oneshot;
 
-use super::super::shape::Shape;
+use super::super::shape::{Access, Write};
+use super::super::wire::TransactionId;
 use super::costs::Costs;
-use super::queue_budget::Reservation;
-use super::{
-    BACKLOG, FORGET_DELAY, Ticket, WAITING_BYTES_MAX, WAITING_MAX, WINDOW_BYTES_MAX, WINDOW_MAX,
-};
-use orama_raft::AdmissionPermit;
-
-/// A write that waits for its turn.
-pub(super) struct Waiter {
-    pub(super) to: oneshot::Sender<AdmissionPermit>,
-    pub(super) shape: Shape,
-    pub(super) reservation: Reservation,
-}
+use super::queue::Queue;
+use super::{BACKLOG, FORGET_DELAY, Holding, Ticket, WINDOW_BYTES_MAX, WINDOW_MAX};
 
 /// The account of one database.
 pub(super) struct Account {
     pub(super) costs: Costs,
     pub(super) in_flight: usize,
+    /// Those of them that can change the tenant's tables.
+    tenant_in_flight: usize,
     /// The size of the in-flight writes.
     bytes: usize,
     /// Their total expected duration.
     expected: Duration,
-    /// Writes that wait for their turn, in the order of their arrival.
-    pub(super) waiting: VecDeque<Waiter>,
-    waiting_bytes: usize,
-    /// Whether the database is counted among those with waiting writes.
+    /// Writes that wait for room in the window.
+    pub(super) waiting: Queue,
+    /// The transaction that has the lock.
+    pub(super) holder: Option<TransactionId>,
+    /// Transactions that wait for the lock.
+    pub(super) transactions: Queue,
+    /// The tenant's writes that wait until the holder, or else the first of those transactions, has ended.
+    pub(super) blocked: Queue,
+    /// Whether the database is counted among those with writes in `waiting`.
     pub(super) is_limited: bool,
     pub(super) seen: Instant,
     /// When throttling was last logged.
@@ -44,10 +40,13 @@ impl Account {
         Self {
             costs: Costs::new(),
             in_flight: 0,
+            tenant_in_flight: 0,
             bytes: 0,
             expected: Duration::ZERO,
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
+            waiting: Queue::default(),
+            holder: None,
+            transactions: Queue::default(),
+            blocked: Queue::default(),
             is_limited: false,
             seen: now,
             logged_at: None,
@@ -62,69 +61,68 @@ impl Account {
                 && self.expected + expected <= BACKLOG / active.max(1))
     }
 
-    pub(super) fn begin(
-        &mut self,
-        id: &DatabaseId,
-        term: u64,
-        expected: Duration,
-        bytes: usize,
-    ) -> Ticket {
+    /// Whether a new write must wait for a transaction.
+    pub(super) fn blocks(&self, access: Access) -> bool {
+        match access {
+            Access::Platform => false,
+            Access::Commit(id) if self.holder == Some(id) => false,
+            Access::Commit(_) | Access::Tenant => {
+                self.holder.is_some() || !self.transactions.is_empty()
+            }
+        }
+    }
+
+    /// Whether the lock is free, and the tenant's tables have all admitted writes.
+    pub(super) fn can_be_locked(&self) -> bool {
+        self.holder.is_none()
+            && self.tenant_in_flight == 0
+            && (self.waiting.iter()).all(|waiter| waiter.write.access == Access::Platform)
+    }
+
+    pub(super) fn begin(&mut self, id: &DatabaseId, term: u64, write: Write) -> Ticket {
+        let expected = self.costs.estimate(write.shape);
         self.in_flight += 1;
+        self.tenant_in_flight += usize::from(write.access != Access::Platform);
         self.expected += expected;
-        self.bytes += bytes;
+        self.bytes += write.bytes;
         Ticket {
             id: id.clone(),
             term,
-            expected,
-            bytes,
+            holding: Holding::Window { write, expected },
+        }
+    }
+
+    pub(super) fn lock(&mut self, id: &DatabaseId, term: u64, access: Access) -> Ticket {
+        if let Access::Commit(transaction) = access {
+            self.holder = Some(transaction);
+        }
+        Ticket {
+            id: id.clone(),
+            term,
+            holding: Holding::Lock,
         }
     }
 
     pub(super) fn end(&mut self, ticket: &Ticket, now: Instant) {
-        self.in_flight = self.in_flight.saturating_sub(1);
-        self.expected = self.expected.saturating_sub(ticket.expected);
-        self.bytes = self.bytes.saturating_sub(ticket.bytes);
         self.seen = now;
+        match ticket.holding {
+            Holding::Window { write, expected } => {
+                self.in_flight = self.in_flight.saturating_sub(1);
+                let is_tenants = write.access != Access::Platform;
+                self.tenant_in_flight = self.tenant_in_flight.saturating_sub(is_tenants.into());
+                self.expected = self.expected.saturating_sub(expected);
+                self.bytes = self.bytes.saturating_sub(write.bytes);
+            }
+            // The waiting writes go together between any two transactions, so that neither kind starves.
+            Holding::Lock => {
+                self.holder = None;
+                self.waiting.append(&mut self.blocked);
+            }
+        }
     }
 
     /// Whether the account can be removed.
     pub(super) fn is_idle(&self, now: Instant) -> bool {
-        self.in_flight == 0 && now >= self.seen + FORGET_DELAY
-    }
-
-    fn is_full(&self, bytes: usize) -> bool {
-        let has_waiters = !self.waiting.is_empty();
-        self.waiting.len() >= WAITING_MAX
-            || (has_waiters && self.waiting_bytes + bytes > WAITING_BYTES_MAX)
-    }
-
-    /// Whether another write may queue. A full queue first drops its abandoned writes.
-    pub(super) fn has_room(&mut self, bytes: usize) -> bool {
-        if self.is_full(bytes) {
-            self.waiting.retain(|w| !w.to.is_closed());
-            self.waiting_bytes = self.waiting.iter().map(|w| w.reservation.bytes).sum();
-        }
-        !self.is_full(bytes)
-    }
-
-    pub(super) fn enqueue(&mut self, waiter: Waiter) {
-        self.waiting_bytes += waiter.reservation.bytes;
-        self.waiting.push_back(waiter);
-    }
-
-    pub(super) fn dequeue(&mut self) -> Option<Waiter> {
-        let waiter = self.waiting.pop_front()?;
-        self.waiting_bytes = self.waiting_bytes.saturating_sub(waiter.reservation.bytes);
-        Some(waiter)
-    }
-
-    /// Drops abandoned writes from the front of the queue, and returns their number.
-    pub(super) fn drop_abandoned(&mut self) -> u64 {
-        let mut dropped = 0;
-        while self.waiting.front().is_some_and(|w| w.to.is_closed()) {
-            self.dequeue();
-            dropped += 1;
-        }
-        dropped
+        self.in_flight == 0 && self.holder.is_none() && now >= self.seen + FORGET_DELAY
     }
 }

@@ -21,7 +21,7 @@ pub(in crate::data) struct QueueBudget {
 pub(super) struct Reservation {
     budget: Arc<QueueBudget>,
     /// Bytes of the write itself.
-    pub(super) bytes: usize,
+    bytes: usize,
 }
 
 impl QueueBudget {

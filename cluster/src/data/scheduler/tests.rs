@@ -1,5 +1,7 @@
 //! The scheduler's decisions on a simulated clock, and its permits.
 
+mod lock;
+
 use super::*;
 use orama_proto::{Namespace, Timestamp};
 
@@ -12,6 +14,14 @@ fn id(name: &str) -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse(name).unwrap(),
         created_at: Timestamp(1),
+    }
+}
+
+fn write(shape: Shape, bytes: usize) -> Write {
+    Write {
+        shape,
+        access: Access::Tenant,
+        bytes,
     }
 }
 
@@ -47,7 +57,7 @@ impl Fixture {
     fn decide(&mut self, name: &str, shape: Shape) -> Option<bool> {
         match self
             .state
-            .decide(&id(name), shape, 100, self.now, &self.budget)
+            .decide(&id(name), write(shape, 100), self.now, &self.budget)
         {
             Decision::Admitted(ticket) => self.in_flight.push(ticket),
             Decision::Wait(permit, _) => {
@@ -143,10 +153,12 @@ fn the_window_is_bounded_in_bytes() {
         fixture.apply("busy", QUICK, CHEAP);
     }
     let admitted = (0..WINDOW_MAX).take_while(|_| {
-        let decision =
-            fixture
-                .state
-                .decide(&id("busy"), QUICK, 1 << 20, fixture.now, &fixture.budget);
+        let decision = fixture.state.decide(
+            &id("busy"),
+            write(QUICK, 1 << 20),
+            fixture.now,
+            &fixture.budget,
+        );
         matches!(decision, Decision::Admitted(_))
     });
     assert_eq!(admitted.count(), WINDOW_BYTES_MAX >> 20);
@@ -168,7 +180,11 @@ fn databases_divide_the_backlog() {
             fixture.decide(name, QUICK);
         }
     }
-    let backlog: Duration = fixture.in_flight.iter().map(|t| t.expected).sum();
+    let expected = |ticket: &Ticket| match ticket.holding {
+        Holding::Window { expected, .. } => expected,
+        Holding::Lock => Duration::ZERO,
+    };
+    let backlog: Duration = fixture.in_flight.iter().map(expected).sum();
     assert!(backlog <= BACKLOG + took, "{backlog:?}");
     for name in &names {
         assert!(fixture.count(name) >= 4, "{name}: {}", fixture.count(name));
@@ -196,7 +212,7 @@ fn accounts_are_bounded_and_expire() {
         let budget = Arc::clone(&fixture.budget);
         fixture
             .state
-            .decide(&id("more"), QUICK, 1, fixture.now, &budget)
+            .decide(&id("more"), write(QUICK, 1), fixture.now, &budget)
     };
     assert!(
         matches!(decide(&mut fixture), Decision::Unknown),
@@ -228,7 +244,7 @@ fn queue_is_bounded_in_count_and_bytes() {
         let budget = Arc::clone(&fixture.budget);
         match fixture
             .state
-            .decide(&id("busy"), QUICK, bytes, fixture.now, &budget)
+            .decide(&id("busy"), write(QUICK, bytes), fixture.now, &budget)
         {
             Decision::Wait(permit, _) => fixture.waiting.push(("busy".into(), permit)),
             _ => return false,
@@ -265,7 +281,7 @@ fn expect_queued(admission: Admission) -> oneshot::Receiver<AdmissionPermit> {
 #[tokio::test]
 async fn dropped_permit_admits_the_next_live_waiter() {
     let (scheduler, metrics) = scheduler();
-    let decide = || scheduler.admit(id("acme"), QUICK, 10, 1);
+    let decide = || scheduler.admit(id("acme"), write(QUICK, 10), 1);
     let mut permits: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide())).collect();
     let abandoned = expect_queued(decide());
     let next = expect_queued(decide());
@@ -285,7 +301,7 @@ async fn dropped_permit_admits_the_next_live_waiter() {
 #[tokio::test]
 async fn new_term_resets_accounts_and_wakes_waiters() {
     let (scheduler, metrics) = scheduler();
-    let decide = |term| scheduler.admit(id("acme"), QUICK, 10, term);
+    let decide = |term| scheduler.admit(id("acme"), write(QUICK, 10), term);
     let before: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide(1))).collect();
     let queued = expect_queued(decide(1));
     let after = expect_admitted(decide(2));
@@ -312,7 +328,7 @@ async fn queue_budget_is_shared_by_all_groups() {
     let budget = QueueBudget::new(4 * LARGE, &metrics);
     let group = |n| WriteScheduler::new(GroupId(n), metrics.clone(), Arc::clone(&budget));
     let groups = [group(1), group(2)];
-    let decide = |n: usize, name| groups[n].admit(id(name), QUICK, LARGE, 1);
+    let decide = |n: usize, name| groups[n].admit(id(name), write(QUICK, LARGE), 1);
     let permits: Vec<AdmissionPermit> = [(0, "da"), (1, "db")]
         .iter()
         .flat_map(|(n, name)| (0..4).map(|_| expect_admitted(decide(*n, name))))
@@ -340,7 +356,11 @@ async fn queue_budget_is_shared_by_all_groups() {
     let permits: Vec<AdmissionPermit> = (0..4).map(|_| expect_admitted(decide(0, "dd"))).collect();
     // A new term frees the budget of the old term's queue.
     let old_waiter = expect_queued(decide(0, "dd"));
-    drop(expect_admitted(groups[0].admit(id("dd"), QUICK, LARGE, 2)));
+    drop(expect_admitted(groups[0].admit(
+        id("dd"),
+        write(QUICK, LARGE),
+        2,
+    )));
     assert!(old_waiter.await.is_err());
     assert_eq!(metrics.waiting_bytes.get(), 0);
     drop(permits);
