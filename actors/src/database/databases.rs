@@ -27,6 +27,11 @@ pub(super) trait Databases: Send + Sync + 'static {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Written, DataError>>;
 
+    /// The groups that run interactive transactions. Without a cluster there are none.
+    fn groups(&self) -> Option<&DataGroups> {
+        None
+    }
+
     /// See [`DataGroups::query`].
     fn query<'a>(
         &'a self,
@@ -61,6 +66,10 @@ pub(super) struct Node {
 }
 
 impl Databases for Node {
+    fn groups(&self) -> Option<&DataGroups> {
+        Some(&self.data)
+    }
+
     fn max_bytes(&self, namespace: &Namespace, ceiling: u64) -> u64 {
         self.meta
             .size_limit(namespace, Limit::DatabaseBytes, ceiling)

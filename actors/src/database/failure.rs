@@ -8,7 +8,7 @@ use orama_proto::Namespace;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{SqlCode, SqlError, SqlHint};
 
-const NOTHING_CHANGED: &str = "nothing was changed";
+pub(super) const NOTHING_CHANGED: &str = "nothing was changed";
 const OUTCOME_UNKNOWN: &str = "whether it was written is not known";
 
 /// The error for a write that was not acknowledged.

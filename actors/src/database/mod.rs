@@ -10,6 +10,7 @@ mod errors;
 mod failure;
 mod fence;
 pub(crate) mod host;
+mod interactive;
 mod json;
 #[cfg(test)]
 pub(crate) mod local_engine;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
-use orama_cluster::{explain_limit_failure, rewrite_limit};
+use orama_cluster::{SessionUse, explain_limit_failure, rewrite_limit};
 use orama_proto::invocation::Fence;
 use orama_proto::limits::{SQL_INDEX_STEPS_MAX, SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
@@ -43,13 +44,15 @@ pub(crate) use errors::is_too_expensive;
 pub(crate) use failure::guest_message;
 pub(crate) use fence::check_epoch;
 pub use host::SqlStore;
+pub use interactive::{InteractiveResponse, Ran, TransactionSlot};
 pub use json::{
-    BatchRequest, Fields, TransactionRequest, UnknownFields, abbreviate, argument, batch_envelope,
-    execute_envelope, parse_args, query_envelope, quote_for_error, read_options,
-    transaction_envelope,
+    BatchRequest, Fields, InteractiveRequest, TransactionRequest, UnknownFields, abbreviate,
+    argument, batch_envelope, execute_envelope, parse_args, query_envelope, quote_for_error,
+    read_options, transaction_envelope,
 };
 pub(crate) use json::{
-    array_read_envelope, array_write_envelope, cut, published_envelope, single_result,
+    array_read_envelope, array_write_envelope, cut, interactive_envelope, published_envelope,
+    single_result,
 };
 pub use statements::ReadOrWrite;
 
@@ -189,14 +192,13 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
-        let mut has_limit = false;
-        for op in ops.iter_mut().filter(|op| op.kind != OpKind::Own) {
-            optimize::rewrite(&mut op.sql);
-            has_limit |= rewrite_limit(&mut op.sql)?;
+        let rewritten = Rewritten::new(caller, &mut ops)?;
+        // The write would otherwise wait for the invocation's own transaction.
+        if let Some(transaction) = caller.session.and_then(|it| it.transaction.get())
+            && ops.iter().any(|op| op.kind != OpKind::Own)
+        {
+            transaction.release_lock();
         }
-        let session_uses = session::prepare_writes(caller, &mut ops)?;
-        let tenant_ops = ops.iter_mut().filter(|op| op.kind != OpKind::Own);
-        set_row_format(caller.format, tenant_ops.map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
         ops.extend(caller.checks.ops());
@@ -210,11 +212,8 @@ impl Sql {
         if caller.fence.is_some() {
             result = result.and_then(|written| fence::without_check(written, count));
         }
-        if has_limit && let Ok(written) = &mut result {
-            explain_limit_failure(&mut written.outcome);
-        }
-        if let (Some(session), Ok(written)) = (caller.session, &result) {
-            session.record(&session_uses, &written.outcome);
+        if let Ok(written) = &mut result {
+            rewritten.finish(caller, &mut written.outcome);
         }
         span.end_write(&result);
         result
@@ -341,6 +340,39 @@ impl Sql {
             }
         };
         Ok(DatabaseId::new(namespace.clone(), created_at))
+    }
+}
+
+/// What the outcome of a tenant's writes needs to know of how their texts were changed.
+struct Rewritten {
+    has_limit: bool,
+    session_uses: Vec<SessionUse>,
+}
+
+impl Rewritten {
+    /// Gives the tenant's statements the texts that replicas run.
+    fn new(caller: SqlCaller<'_>, ops: &mut [SqlOp]) -> Result<Self, SqlError> {
+        let mut has_limit = false;
+        for op in ops.iter_mut().filter(|op| op.kind != OpKind::Own) {
+            optimize::rewrite(&mut op.sql);
+            has_limit |= rewrite_limit(&mut op.sql)?;
+        }
+        let session_uses = session::prepare_writes(caller, ops)?;
+        let tenant_ops = ops.iter_mut().filter(|op| op.kind != OpKind::Own);
+        set_row_format(caller.format, tenant_ops.map(|op| &mut op.sql));
+        Ok(Self {
+            has_limit,
+            session_uses,
+        })
+    }
+
+    fn finish(&self, caller: SqlCaller<'_>, outcome: &mut SqlOutcome) {
+        if self.has_limit {
+            explain_limit_failure(outcome);
+        }
+        if let Some(session) = caller.session {
+            session.record(&self.session_uses, outcome);
+        }
     }
 }
 

@@ -11,7 +11,7 @@ impl SqlSession {
     /// Updates the session after a transaction. Like SQLite, it keeps the rowid of an insert that was rolled back.
     pub(super) fn record(&self, uses: &[SessionUse], outcome: &SqlOutcome) {
         let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = outcome;
-        let mut values = self.0.lock();
+        let mut values = self.values.lock();
         for (statement, done) in uses.iter().zip(done) {
             if statement.sets_rowid && done.last_insert_id != 0 {
                 values.rowid = Some(done.last_insert_id);
@@ -39,7 +39,7 @@ struct Call {
 
 impl Call {
     fn new(caller: SqlCaller<'_>) -> Self {
-        let values = caller.session.map(|session| *session.0.lock());
+        let values = caller.session.map(|session| *session.values.lock());
         Self {
             values: values.unwrap_or_default(),
             ..Self::default()

@@ -53,10 +53,24 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> ReadOrWrite {
-        let (mut statements, ends) = match split(texts) {
-            Ok(split) => split,
-            Err(error) => return ReadOrWrite::Read(Err(error)),
-        };
+        match split(texts) {
+            Ok((statements, ends)) => {
+                self.run_split(caller, statements, &ends, read, deadline)
+                    .await
+            }
+            Err(error) => ReadOrWrite::Read(Err(error)),
+        }
+    }
+
+    /// Like [`Self::run_statements`], for the result of [`split`].
+    pub(super) async fn run_split(
+        &self,
+        caller: SqlCaller<'_>,
+        mut statements: Vec<SqlQuery>,
+        ends: &[usize],
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> ReadOrWrite {
         let access = statements.iter().map(Access::from_query).max();
         if access != Some(Access::Write) {
             let queries = match access {
@@ -67,28 +81,37 @@ impl Sql {
             if statements.is_empty() || !result.as_ref().is_ok_and(needs_write) {
                 return ReadOrWrite::Read(result.map(|mut response| {
                     let first_error = |earlier: Result<_, _>, later| earlier.and(later);
-                    response.results = per_text(response.results, &ends, first_error);
+                    response.results = per_text(response.results, ends, first_error);
                     response
                 }));
             }
         }
         let ops = statements.into_iter().map(exec_op).collect();
         let mut result = self.execute(caller, ops, deadline).await;
-        match result.as_mut().map(|written| &mut written.outcome) {
-            Ok(SqlOutcome::Committed(done)) => {
-                *done = per_text(std::mem::take(done), &ends, |earlier, mut later| {
-                    later.rows_affected += earlier.rows_affected;
-                    later
-                });
-            }
-            Ok(SqlOutcome::RolledBack { failed, before, .. }) => {
-                let text = ends.partition_point(|end| *end <= *failed as usize);
-                *failed = u32::try_from(text).unwrap_or(u32::MAX);
-                before.clear();
-            }
-            Err(_) => {}
+        if let Ok(written) = &mut result {
+            outcome_per_text(&mut written.outcome, ends);
         }
         ReadOrWrite::Write(result)
+    }
+}
+
+/// Turns the outcome of statements into that of the texts which they came from.
+pub(super) fn outcome_per_text(outcome: &mut SqlOutcome, ends: &[usize]) {
+    match outcome {
+        SqlOutcome::Committed(done) => {
+            *done = per_text(std::mem::take(done), ends, |earlier, mut later| {
+                later.rows_affected += earlier.rows_affected;
+                if later.last_insert_id == 0 {
+                    later.last_insert_id = earlier.last_insert_id;
+                }
+                later
+            });
+        }
+        SqlOutcome::RolledBack { failed, before, .. } => {
+            let text = ends.partition_point(|end| *end <= *failed as usize);
+            *failed = u32::try_from(text).unwrap_or(u32::MAX);
+            before.clear();
+        }
     }
 }
 

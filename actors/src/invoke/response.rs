@@ -17,6 +17,7 @@ use crate::outbound::check_headers;
 use crate::runtime::guest::{Guest, GuestResponse};
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
+use crate::runtime::transaction::without_lock;
 use crate::runtime::waits::WaitKind;
 use crate::runtime::{HttpExchange, ResponsePart, Stop, slices};
 
@@ -237,7 +238,8 @@ async fn send(
                 ))
             }
         };
-        if !slices::wait_as(caller, WaitKind::Other, http.writable()).await {
+        let writable = without_lock(caller.data().transaction.clone(), http.writable());
+        if !slices::wait_as(caller, WaitKind::Other, writable).await {
             if !caller.data().is_workers() {
                 http.abandon();
                 // The cancellation takes effect when the guest waits.

@@ -26,11 +26,17 @@ const CALLER: &str = "test";
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The host services that native tests can call.
-pub struct HostForTests(HostServices);
+pub struct HostForTests {
+    services: HostServices,
+    transactions: database::host::NativeTransactions,
+}
 
 impl HostForTests {
     pub fn new(services: &HostServices) -> Self {
-        Self(services.clone())
+        Self {
+            services: services.clone(),
+            transactions: Default::default(),
+        }
     }
 
     /// Calls a host function in a namespace. Its failure is part of the response.
@@ -79,17 +85,17 @@ impl HostForTests {
 
     async fn dispatch(&self, call: NativeCall<'_>) -> NativeResult {
         if call.is_in(auth::host::FAMILY) {
-            auth::host::call_natively(&self.0.end_users, call).await
+            auth::host::call_natively(&self.services.end_users, call).await
         } else if call.is_in(cache::host::FAMILY) {
-            cache::host::call_natively(&*self.0.cache, call).await
+            cache::host::call_natively(&*self.services.cache, call).await
         } else if call.is_in(database::host::FAMILY) {
-            database::host::call_natively(&*self.0.sql, call).await
+            database::host::call_natively(&*self.services.sql, &self.transactions, call).await
         } else if call.is_in(storage::host::FAMILY) {
-            storage::host::call_natively(&self.0.files, call).await
+            storage::host::call_natively(&self.services.files, call).await
         } else if call.is_in(pubsub::FAMILY) {
-            pubsub::call_natively(&self.0.events, call).await
+            pubsub::call_natively(&self.services.events, call).await
         } else if call.is_in(transaction::FAMILY) {
-            transaction::call_natively(&self.0.events, call).await
+            transaction::call_natively(&self.services.events, call).await
         } else {
             Err(native::not_offered())
         }

@@ -31,6 +31,7 @@ use super::request_body::RequestBody;
 use super::reuse::Mailbox;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
+use super::transaction::OpenTransaction;
 use super::waiting::{Connections, Sleeper};
 use super::waits::Waits;
 use super::wasi::Stdio;
@@ -192,6 +193,8 @@ pub(crate) struct Guest {
     /// The time of SQL calls, also while the guest computes or waits for something else.
     pub(crate) sql_wait: Stopwatch,
     pub(crate) waits: Waits,
+    /// Set from its first interactive transaction on.
+    pub(crate) transaction: Option<Arc<dyn OpenTransaction>>,
     /// Whether the guest may know of a write that its SQL reads have not seen, for example from a `fetch`.
     pub(crate) restarts_read_session: bool,
 }
@@ -372,6 +375,7 @@ impl Guest {
             pending_sql: None,
             sql_wait: Stopwatch::default(),
             waits: Waits::default(),
+            transaction: None,
             restarts_read_session: false,
         }
     }

@@ -42,6 +42,7 @@ mod starts;
 pub(crate) mod tests;
 mod ticker;
 mod time_limit;
+pub(crate) mod transaction;
 mod validate;
 mod waiting;
 pub(crate) mod waits;

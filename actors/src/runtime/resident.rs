@@ -113,6 +113,7 @@ impl Guest {
     }
 
     pub(crate) fn end_event(&mut self) {
+        self.abandon_transaction();
         if let Some(extension) = &mut self.extension {
             extension.exclusive_since = None;
         }

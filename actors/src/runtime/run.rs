@@ -278,6 +278,7 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         }
     }
     guest.operations.close_all();
+    guest.abandon_transaction();
     if let Some(http) = &guest.http_request {
         http.end_connection();
     }

@@ -168,7 +168,12 @@ pub(crate) fn at_tick(
     if Instant::now() >= guest.deadline.at {
         return Err(Stop::Timeout.into());
     }
-    let turn = guest.lane.next_turn(&guest.function.namespace);
+    let turn = if guest.has_urgent_transaction() {
+        guest.lane.release();
+        Box::pin(yield_now())
+    } else {
+        guest.lane.next_turn(&guest.function.namespace)
+    };
     Ok(UpdateDeadline::YieldCustom(1, turn))
 }
 
@@ -233,7 +238,7 @@ pub(crate) async fn wait_in_session_as<F: Future>(
     if waited {
         let guest = caller.data_mut();
         guest.waits.end(Instant::now());
-        if guest.lane.is_long() {
+        if guest.lane.is_long() && !guest.has_urgent_transaction() {
             guest.lane.turn(&guest.function.namespace).await;
         }
         caller.as_context_mut().set_epoch_deadline(1);

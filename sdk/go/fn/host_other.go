@@ -34,6 +34,10 @@ func checkPassword(password unsafe.Pointer, passwordLen uint32, hash unsafe.Poin
 	return uint32(onNode("check_password", at(password, passwordLen), at(hash, hashLen)).Number)
 }
 
+func dbInteractive(ops unsafe.Pointer, opsLen uint32) uint64 {
+	return onNode("db_interactive", at(ops, opsLen)).kept()
+}
+
 func dbQueryBatch(ops unsafe.Pointer, opsLen uint32) uint64 {
 	return onNode("db_query_batch", at(ops, opsLen)).kept()
 }

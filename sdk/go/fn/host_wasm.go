@@ -25,6 +25,9 @@ func checkEvent()
 //go:wasmimport env check_password
 func checkPassword(password unsafe.Pointer, passwordLen uint32, hash unsafe.Pointer, hashLen uint32) uint32
 
+//go:wasmimport env db_interactive
+func dbInteractive(ops unsafe.Pointer, opsLen uint32) uint64
+
 //go:wasmimport env db_query_batch
 func dbQueryBatch(ops unsafe.Pointer, opsLen uint32) uint64
 

@@ -7,6 +7,7 @@ export const FORWARDED = /** @type {const} */ ({
   cache_put: "number",
   cache_put_if_absent: "number",
   check_password: "number",
+  db_interactive: "bytes",
   db_query_batch: "bytes",
   db_statements: "bytes",
   db_transaction: "bytes",

@@ -4,6 +4,7 @@
 //! an envelope with the error. Every failure is also written to the invocation's log.
 
 mod consistency;
+mod native_transactions;
 mod request;
 mod store;
 
@@ -13,10 +14,13 @@ use std::time::Instant;
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
 use orama_proto::sql::{ReadOptions, RowFormat, Rows, SqlCode, SqlError, SqlOutcome};
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::statements::exec_op;
-use super::{SqlCaller, execute_envelope, guest_message, parse_args, query_envelope};
+use super::{
+    SqlCaller, TransactionSlot, execute_envelope, guest_message, parse_args, query_envelope,
+};
 use crate::database;
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{return_bytes, try_return_bytes, warn};
@@ -28,7 +32,9 @@ use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 use crate::runtime::waits::WaitKind;
 
-use request::{finish, query_batch, start, statements, transaction, typed_statements};
+pub(crate) use native_transactions::NativeTransactions;
+use native_transactions::array_envelope;
+use request::{finish, interactive, query_batch, start, statements, transaction, typed_statements};
 pub use store::SqlStore;
 
 /// The maximum number of database errors logged per invocation, so that a retry loop cannot fill the function's log.
@@ -47,6 +53,7 @@ pub(crate) struct DatabaseUse {
     /// How many failures were logged.
     pub(crate) logged_errors: u32,
     pub(crate) session: Arc<SqlSession>,
+    transaction: Option<Arc<TransactionSlot>>,
 }
 
 fn database_use(guest: &mut Guest) -> &mut DatabaseUse {
@@ -92,6 +99,9 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!([waits, in_result: js_blocking] bytes db_statements(ops: Slice) = statements(store)),
     // Like `db_statements`, with [the columns' declared types](database-api.md#db_typed_statements).
     import!([waits, in_result: go] bytes db_typed_statements(ops: Slice) = typed_statements(store)),
+    // Runs statements that [begin, continue or end a transaction](database-api.md#db_interactive).
+    import!([waits, in_result: go rust js_blocking] bytes db_interactive(ops: Slice) = interactive(store))
+        .since(Release::V0_4),
     // Starts [SQL as an operation](database-api.md#db_start-and-db_finish).
     import!([ticket, in_result: js] async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
     // The result of the operation of `db_start`.
@@ -315,13 +325,14 @@ pub(crate) async fn return_write_result(
     result: Result<Written, SqlError>,
     envelope: impl Fn(&Result<Written, SqlError>) -> Vec<u8>,
 ) -> HostResult {
-    return_or_omit_rows(caller, result, envelope, |written| {
-        let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) =
-            &mut written.outcome;
-        let rows = done.iter_mut().filter_map(|done| done.rows.as_mut());
-        rows.for_each(omit_rows);
-    })
-    .await
+    let strip_rows = |written: &mut Written| omit_all_rows(&mut written.outcome);
+    return_or_omit_rows(caller, result, envelope, strip_rows).await
+}
+
+fn omit_all_rows(outcome: &mut SqlOutcome) {
+    let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = outcome;
+    let rows = done.iter_mut().filter_map(|done| done.rows.as_mut());
+    rows.for_each(omit_rows);
 }
 
 /// Returns an envelope to the guest, without its rows if they do not fit.
@@ -412,7 +423,11 @@ fn log_error(caller: &mut Caller<'_, Guest>, function: &str, op: Option<usize>, 
 }
 
 /// Serves the calls that the SDKs forward from native tests.
-pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> NativeResult {
+pub(crate) async fn call_natively(
+    sql: &dyn SqlStore,
+    transactions: &NativeTransactions,
+    call: NativeCall<'_>,
+) -> NativeResult {
     let deadline = call.context.deadline;
     let caller = SqlCaller::new(call.context.namespace(), &call.context.request_id);
     let parse = |sql: String, json: &[u8]| parse_args(json).map(|args| SqlQuery { sql, args });
@@ -460,11 +475,12 @@ pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> N
                 }
                 Err(error) => database::ReadOrWrite::Read(Err(error)),
             };
-            match result {
-                database::ReadOrWrite::Read(read) => database::array_read_envelope(&read),
-                database::ReadOrWrite::Write(written) => database::array_write_envelope(&written),
-            }
+            array_envelope(&result)
         }
+        ("db_interactive", [request]) => match database::InteractiveRequest::parse(request) {
+            Ok(request) => transactions.run(sql, caller, request, deadline).await,
+            Err(error) => database::array_read_envelope(&Err(error)),
+        },
         _ => return Err(native::not_offered()),
     };
     Ok(native::bytes(envelope))

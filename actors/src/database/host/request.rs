@@ -3,24 +3,27 @@
 //! `db_start` runs a request as a background operation, and `db_finish` returns its result. An invocation has
 //! one such request in flight. The guest queues further requests, which keeps its statements in order.
 
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Instant;
 
 use futures::future::{FutureExt, OptionFuture, poll_fn};
 use orama_cluster::{QueryResponse, Written};
-use orama_proto::sql::{OpKind, RowFormat, SqlCode, SqlError};
+use orama_proto::sql::{OpKind, RowFormat, SqlCode, SqlError, SqlOutcome};
 use tokio::sync::oneshot;
 use wasmtime::Caller;
 
 use super::{
-    SqlStore, Store, begin_wait, consistency, database_use, json, log_read_errors, log_write_error,
-    return_envelope, return_write_result, sql_summary, wait,
+    SqlStore, Store, begin_wait, consistency, database_use, json, log_error, log_read_errors,
+    log_write_error, omit_all_rows, return_envelope, return_write_result, sql_summary, wait,
 };
 use crate::database::{
-    BatchRequest, ReadOrWrite, TransactionRequest, array_read_envelope, array_write_envelope,
-    batch_envelope, transaction_envelope,
+    BatchRequest, InteractiveRequest, InteractiveResponse, Ran, ReadOrWrite, TransactionRequest,
+    TransactionSlot, array_read_envelope, array_write_envelope, batch_envelope,
+    interactive_envelope, transaction_envelope,
 };
 use crate::hostfn::CallerContext;
+use crate::hostfn::bytes::{return_bytes, try_return_bytes};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
@@ -33,12 +36,16 @@ const ALREADY_ENDED: u32 = 1;
 /// still yields to its timers and other operations.
 const OPERATION_EVERY: u32 = 32;
 
-/// The first three are the values of `db_start`'s first argument.
+const LOST_LOCK: &str = "an SQL transaction has lost the database's lock, because it was slow while another write \
+    waited. Its commit fails if that write changes its results. Do slow work before the transaction";
+
+/// The first four are the values of `db_start`'s first argument.
 #[derive(Clone, Copy)]
 enum Kind {
     Queries = 0,
     Transaction = 1,
     Statements = 2,
+    Interactive = 3,
     TypedStatements,
 }
 
@@ -46,6 +53,7 @@ enum Request {
     Queries(BatchRequest),
     Transaction(TransactionRequest),
     Statements(BatchRequest),
+    Interactive(InteractiveRequest, Arc<TransactionSlot>),
 }
 
 enum Response {
@@ -53,6 +61,7 @@ enum Response {
     /// The result, and the kind of each op.
     Transaction(Result<Written, SqlError>, Vec<OpKind>),
     Statements(ReadOrWrite),
+    Interactive(InteractiveResponse),
 }
 
 /// The request that was started and not finished. Its task sends the response and when it arrived.
@@ -68,7 +77,7 @@ impl Kind {
         match self {
             Self::Queries => Response::Queries(Err(error)),
             Self::Transaction => Response::Transaction(Err(error), Vec::new()),
-            Self::Statements | Self::TypedStatements => {
+            Self::Statements | Self::TypedStatements | Self::Interactive => {
                 Response::Statements(ReadOrWrite::Read(Err(error)))
             }
         }
@@ -85,11 +94,14 @@ impl Request {
             BatchRequest::parse(bytes)
                 .map(|batch| Self::Statements(BatchRequest { format, ..batch }))
         };
+        let slot = matches!(kind, Kind::Interactive).then(|| transaction_slot(caller.data_mut()));
         let parse = |bytes: &[u8]| match kind {
             Kind::Queries => BatchRequest::parse(bytes).map(Self::Queries),
             Kind::Transaction => TransactionRequest::parse(bytes).map(Self::Transaction),
             Kind::Statements => statements(bytes, RowFormat::Arrays),
             Kind::TypedStatements => statements(bytes, RowFormat::TypedArrays),
+            Kind::Interactive => InteractiveRequest::parse(bytes)
+                .map(|request| Self::Interactive(request, slot.unwrap_or_default())),
         };
         let mut request = json(caller, ops, "the request", parse)?;
         let context = CallerContext::for_sql(caller.data_mut())
@@ -97,12 +109,18 @@ impl Request {
         if let Self::Queries(batch) | Self::Statements(batch) = &mut request {
             batch.read = consistency::begin_read(caller.data_mut(), batch.read, batch.has_level);
         }
+        if let Self::Interactive(request, _) = &mut request {
+            request.read = consistency::begin_read(caller.data_mut(), request.read, false);
+        }
         Ok((request, context))
     }
 
     fn sql_summary(&self) -> String {
         match self {
             Self::Queries(request) | Self::Statements(request) => {
+                sql_summary(request.queries.iter().map(|query| &query.sql))
+            }
+            Self::Interactive(request, _) => {
                 sql_summary(request.queries.iter().map(|query| &query.sql))
             }
             Self::Transaction(request) => sql_summary(request.ops.iter().map(|op| &op.sql)),
@@ -140,6 +158,14 @@ impl Request {
                         .await,
                 )
             }
+            Self::Interactive(request, slot) => {
+                let sql_caller = sql_caller.with_format(request.format);
+                let ran = store.run_interactive(sql_caller, &slot, request, deadline);
+                match ran.await {
+                    Ran::Alone(result) => Response::Statements(result),
+                    Ran::Interactive(response) => Response::Interactive(response),
+                }
+            }
         }
     }
 }
@@ -173,8 +199,44 @@ impl Response {
                 log_write_error(caller, "db_statements", &result);
                 return_write_result(caller, result, array_write_envelope).await
             }
+            Self::Interactive(response) => return_interactive(caller, response).await,
         }
     }
+}
+
+/// The slot of the invocation, which its guest and its other writes know of from now on.
+fn transaction_slot(guest: &mut Guest) -> Arc<TransactionSlot> {
+    let database = database_use(guest);
+    if let Some(slot) = &database.transaction {
+        return Arc::clone(slot);
+    }
+    let slot = Arc::clone(database.transaction.insert(Arc::default()));
+    database.session.transaction.get_or_init(|| slot.clone());
+    guest.transaction = Some(slot.clone());
+    slot
+}
+
+async fn return_interactive(
+    caller: &mut Caller<'_, Guest>,
+    mut response: InteractiveResponse,
+) -> HostResult {
+    let guest = caller.data_mut();
+    guest.restarts_read_session = true;
+    if response.lost_lock {
+        guest.log.warn(LOST_LOCK);
+    }
+    let database = database_use(guest);
+    database.written = database.written.max(response.written);
+    if let SqlOutcome::RolledBack { error, .. } = &response.outcome
+        && !response.is_busy
+    {
+        log_error(caller, "db_interactive", None, error);
+    }
+    if let Some(packed) = try_return_bytes(caller, &interactive_envelope(&response)).await? {
+        return Ok(packed);
+    }
+    omit_all_rows(&mut response.outcome);
+    return_bytes(caller, &interactive_envelope(&response)).await
 }
 
 async fn run_blocking(
@@ -213,6 +275,10 @@ pub(super) async fn typed_statements(
     run_blocking(caller, store, Kind::TypedStatements, ops).await
 }
 
+pub(super) async fn interactive(caller: Caller<'_, Guest>, store: Store, ops: Slice) -> HostResult {
+    run_blocking(caller, store, Kind::Interactive, ops).await
+}
+
 /// Returns 0 if nothing was started. The guest then calls the blocking function, which runs it or reports the error.
 pub(super) async fn start(
     mut caller: Caller<'_, Guest>,
@@ -220,7 +286,12 @@ pub(super) async fn start(
     kind: u32,
     ops: Slice,
 ) -> HostResult<u32> {
-    let kinds = [Kind::Queries, Kind::Transaction, Kind::Statements];
+    let kinds = [
+        Kind::Queries,
+        Kind::Transaction,
+        Kind::Statements,
+        Kind::Interactive,
+    ];
     let kind = kinds
         .into_iter()
         .find(|candidate| *candidate as u32 == kind);

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::sql::{ReadOptions, SqlError, SqlOp};
 
-use crate::database::{ReadOrWrite, Sql, SqlCaller};
+use crate::database::{InteractiveRequest, Ran, ReadOrWrite, Sql, SqlCaller, TransactionSlot};
 
 /// The SQL operations that host functions use. Unit tests fake them.
 #[async_trait]
@@ -36,6 +36,15 @@ pub trait SqlStore: Send + Sync + 'static {
         read: ReadOptions,
         deadline: Instant,
     ) -> ReadOrWrite;
+
+    /// Runs statements that may begin, continue or end the transaction in `slot`.
+    async fn run_interactive(
+        &self,
+        caller: SqlCaller<'_>,
+        slot: &TransactionSlot,
+        request: InteractiveRequest,
+        deadline: Instant,
+    ) -> Ran;
 }
 
 #[async_trait]
@@ -67,5 +76,15 @@ impl SqlStore for Sql {
         deadline: Instant,
     ) -> ReadOrWrite {
         Sql::run_statements(self, caller, texts, read, deadline).await
+    }
+
+    async fn run_interactive(
+        &self,
+        caller: SqlCaller<'_>,
+        slot: &TransactionSlot,
+        request: InteractiveRequest,
+        deadline: Instant,
+    ) -> Ran {
+        Sql::run_interactive(self, caller, slot, request, deadline).await
     }
 }

@@ -9,7 +9,7 @@ use orama_cluster::{QueryResponse, Written};
 use orama_proto::limits::{SQL_ROWS_ALONE_MAX, SQL_ROWS_MAX};
 use orama_proto::sql::{OpDone, OpKind, RowFormat, Rows, SqlCode, SqlError, SqlOutcome};
 
-use crate::database::guest_message;
+use crate::database::{InteractiveResponse, guest_message};
 
 /// Roughly the bytes of an envelope without its rows.
 const OVERHEAD_BYTES: usize = 256;
@@ -191,6 +191,30 @@ pub(crate) fn array_write_envelope(result: &Result<Written, SqlError>) -> Vec<u8
         out.exec_result(done);
     });
     out.flag("committed", true);
+    out.end()
+}
+
+/// The result of `db_interactive` for statements that concern a transaction.
+pub(crate) fn interactive_envelope(response: &InteractiveResponse) -> Vec<u8> {
+    let done = match &response.outcome {
+        SqlOutcome::Committed(done) => done.as_slice(),
+        SqlOutcome::RolledBack { .. } => &[],
+    };
+    let mut out = Object::with_capacity(done.iter().map(rows_bytes).sum());
+    out.array("results", done, |out, done| {
+        if let Some(rows) = &done.rows {
+            out.describe(rows);
+        }
+        out.exec_result(done);
+    });
+    out.number("transaction", response.transaction.unwrap_or(0));
+    if response.is_busy {
+        out.flag("busy", true);
+    }
+    if let SqlOutcome::RolledBack { failed, error, .. } = &response.outcome {
+        out.number("failed_index", failed);
+        out.error(error);
+    }
     out.end()
 }
 

@@ -10,10 +10,11 @@ mod tests;
 mod value;
 
 pub(crate) use envelope::{
-    array_read_envelope, array_write_envelope, cut, published_envelope, single_result,
+    array_read_envelope, array_write_envelope, cut, interactive_envelope, published_envelope,
+    single_result,
 };
 pub use envelope::{batch_envelope, execute_envelope, query_envelope, transaction_envelope};
 pub use fields::{Fields, UnknownFields};
 pub(super) use request::parse_statements;
-pub use request::{BatchRequest, TransactionRequest, read_options};
+pub use request::{BatchRequest, InteractiveRequest, TransactionRequest, read_options};
 pub use value::{abbreviate, argument, parse_args, quote_for_error};

@@ -1,4 +1,4 @@
-//! The requests of `db_transaction` and `db_query_batch`.
+//! The requests of `db_transaction`, `db_query_batch` and `db_interactive`.
 //!
 //! Unknown fields in a function's request are ignored, like on other Orama servers, so that a function for
 //! another release still works. In a client's request they are rejected. A field that occurs twice is always an
@@ -36,6 +36,59 @@ pub struct BatchRequest {
     /// Whether the request names a level, which overrides the function's `read_consistency`.
     pub has_level: bool,
     pub format: RowFormat,
+}
+
+/// `{"ops":[{"sql","args"}],"arrays","transaction","read_only","strict","failure"}`.
+#[derive(Clone, PartialEq)]
+pub struct InteractiveRequest {
+    /// It may be empty, to ask whether the transaction belongs to this invocation.
+    pub queries: Vec<SqlQuery>,
+    /// For statements outside a transaction.
+    pub read: ReadOptions,
+    pub format: RowFormat,
+    /// The transaction that the statements continue.
+    pub transaction: Option<u64>,
+    /// Whether a transaction that they begin cannot write.
+    pub is_read_only: bool,
+    /// Whether such a transaction cannot commit after a failed statement that no savepoint undid.
+    pub is_strict: bool,
+    /// The error of a statement that the SDK could not send.
+    pub failure: Option<String>,
+}
+
+impl InteractiveRequest {
+    pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
+        let field_names = &[
+            "ops",
+            "exact_ops",
+            "arrays",
+            "transaction",
+            "read_only",
+            "strict",
+            "failure",
+        ];
+        let fields = Fields::from_request(json, &[field_names], UnknownFields::Ignored)?;
+        let exact_ops = fields.raw("exact_ops");
+        let format = match (exact_ops, fields.flag("arrays")?) {
+            (Some(_), Some(true)) => RowFormat::TypedArrays,
+            (Some(_), _) => RowFormat::TypedObjects,
+            (None, _) => RowFormat::Arrays,
+        };
+        let transaction = fields.integer("transaction")?.map(i64::cast_unsigned);
+        let queries = match exact_ops.or(fields.raw("ops")) {
+            None if transaction.is_some() => Vec::new(),
+            raw => ops(raw, |raw, path| query(raw, path, exact_ops.is_some()))?,
+        };
+        Ok(Self {
+            queries,
+            read: ReadOptions::default(),
+            format,
+            transaction,
+            is_read_only: fields.flag("read_only")?.unwrap_or_default(),
+            is_strict: fields.flag("strict")?.unwrap_or_default(),
+            failure: fields.text("failure")?.map(Into::into),
+        })
+    }
 }
 
 impl TransactionRequest {

@@ -45,6 +45,17 @@ fn rows(sql: &str) -> Result<Rows, SqlError> {
 
 #[async_trait]
 impl SqlStore for FakeDatabase {
+    async fn run_interactive(
+        &self,
+        caller: SqlCaller<'_>,
+        _: &crate::database::TransactionSlot,
+        request: crate::database::InteractiveRequest,
+        deadline: Instant,
+    ) -> crate::database::Ran {
+        let ran = self.run_statements(caller, request.queries, request.read, deadline);
+        crate::database::Ran::Alone(ran.await)
+    }
+
     async fn execute(
         &self,
         caller: SqlCaller<'_>,

@@ -3,6 +3,8 @@
 //! Everything that a span can contain is chosen here. Paths, queries, headers, bodies, SQL arguments and the details of
 //! errors may hold secrets, and are left out.
 
+use std::time::Duration;
+
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use orama_cluster::{QueryResponse, Written};
 use orama_proto::function::FunctionVersion;
@@ -93,6 +95,15 @@ impl Span {
             span.data.name = name.to_owned();
             span.on_drop = OnDrop::ExportIfLong;
         })
+    }
+
+    /// Records that this span began with a wait on another node.
+    pub(crate) fn began_with_wait(&self, id: &RequestId, name: &'static str, wait: Duration) {
+        let Some(start) = self.start_time() else {
+            return;
+        };
+        let mut span = Self::wait(&self.id_within(id), name);
+        span.set_times(start, wait);
     }
 
     pub(super) fn queued(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTraceServiceRequest, ExportTraceServiceResponse,
@@ -111,6 +112,19 @@ impl Span {
         self.end_with(|open| error.into_iter().for_each(|error| open.fail(error, "")));
     }
 
+    /// When it began, in nanoseconds, if it is recorded.
+    pub(super) fn start_time(&self) -> Option<u64> {
+        self.0.as_ref().map(|open| open.data.start_time_unix_nano)
+    }
+
+    pub(super) fn set_times(&mut self, start: u64, duration: Duration) {
+        if let Some(open) = &mut self.0 {
+            let duration = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+            open.data.start_time_unix_nano = start;
+            open.data.end_time_unix_nano = start.saturating_add(duration);
+        }
+    }
+
     /// The `traceparent` for children of this span, if it is recorded.
     pub(crate) fn context(&self) -> Option<TraceParent> {
         self.0.as_ref().map(|open| open.context)
@@ -176,7 +190,10 @@ impl OpenSpan {
 impl Drop for OpenSpan {
     fn drop(&mut self) {
         let start = self.data.start_time_unix_nano;
-        let end = nanos(Timestamp::now()).max(start);
+        let end = match self.data.end_time_unix_nano {
+            0 => nanos(Timestamp::now()).max(start),
+            end => end,
+        };
         match self.on_drop {
             OnDrop::Discard => return,
             OnDrop::ExportIfLong if end - start < WAIT_MIN_NANOS => return,

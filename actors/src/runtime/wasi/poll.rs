@@ -15,6 +15,7 @@ use crate::runtime::Stop;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
+use crate::runtime::transaction::without_lock;
 use crate::runtime::waiting::Sleeper;
 use crate::runtime::waits::WaitKind;
 use crate::runtime::{operations, slices};
@@ -216,6 +217,11 @@ async fn wait_for(
         }
         sleep.as_mut().poll(cx).map(|()| false)
     });
+    let waits_for_client =
+        kind != WaitKind::Sql && (subscriptions.iter()).any(|it| matches!(it.ready, Ready::Body));
+    let transaction = caller.data().transaction.clone();
+    let transaction = transaction.filter(|_| waits_for_client);
+    let readable_or_timeout = without_lock(transaction, readable_or_timeout);
     // The operation may be SQL. Any other restarts the read session when the guest reads its result.
     let is_readable = slices::wait_in_session_as(caller, kind, readable_or_timeout).await;
     caller.data_mut().operations = open;

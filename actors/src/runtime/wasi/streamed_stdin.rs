@@ -12,6 +12,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::memory::split;
 use crate::runtime::request_body::{ReadError, RequestBody};
 use crate::runtime::slices;
+use crate::runtime::transaction::without_lock;
 use crate::runtime::waits::WaitKind;
 
 /// The file type by which a guest recognises a streamed body.
@@ -60,6 +61,7 @@ pub(super) async fn read(
                 }
                 Err(ReadError::NothingYet) if is_blocking => {
                     let readable = poll_fn(|cx| body.poll_readable(cx));
+                    let readable = without_lock(caller.data().transaction.clone(), readable);
                     slices::wait_as(caller, WaitKind::Other, readable).await;
                 }
                 Err(ReadError::Failed) if is_blocking => return Err(Stop::RequestBody.into()),

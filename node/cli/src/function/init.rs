@@ -145,7 +145,7 @@ const GO: Template = Template {
         WASM_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
-        "cache.go" "context.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go" "errors.go"
+        "cache.go" "connection.go" "context.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go" "errors.go"
         "fn.go" "fnslog/fnslog.go" "fnsql/fnsql.go" "fnsql/parameters.go" "fnsql/transaction.go" "fntest/fntest.go"
         "fntest/host.go" "fntest/http.go" "go.mod" "goroutines_go.go" "goroutines_tinygo.go" "host_node.go"
         "host_other.go" "host_wasm.go" "http.go" "httpclient/default_transport_wasm.go" "httpclient/host_other.go"
@@ -176,7 +176,8 @@ const RUST: Template = Template {
         (".gitignore", "*.wasm\n/target/\n"),
     ],
     sdk: sdk_files!("rust/orama-fn":
-        "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/descriptor.rs"
+        "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/db/interactive.rs"
+        "src/descriptor.rs"
         "src/durable.rs" "src/environment.rs" "src/error.rs" "src/frames.rs"
         "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/json/parser.rs" "src/lib.rs"
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"

@@ -9,6 +9,7 @@ host_functions! {
     fn cache_put_if_absent(key: *const u8, key_len: usize, value: *const u8, value_len: usize, ttl: i64) -> u32;
     fn check_event();
     fn check_password(password: *const u8, password_len: usize, hash: *const u8, hash_len: usize) -> u32;
+    fn db_interactive(ops: *const u8, ops_len: usize) -> u64;
     fn db_query_batch(ops: *const u8, ops_len: usize) -> u64;
     fn db_transaction(ops: *const u8, ops_len: usize) -> u64;
     fn durable_abort(message: *const u8, message_len: usize);
