@@ -164,6 +164,9 @@ type reply struct {
 	Unknown      bool
 	Seq          int64
 	PublishError string
+	// Transaction is nil if the request has not reached one.
+	Transaction *int64
+	IsBusy      bool
 }
 
 func (r *reply) read(in *jsonReader) {
@@ -199,6 +202,11 @@ func (r *reply) read(in *jsonReader) {
 			r.Code = in.text()
 		case "outcome_unknown":
 			r.Unknown = string(in.raw()) == "true"
+		case "transaction":
+			id := in.integer()
+			r.Transaction = &id
+		case "busy":
+			r.IsBusy = string(in.raw()) == "true"
 		case "seq":
 			r.Seq = in.integer()
 		case "publish_error":

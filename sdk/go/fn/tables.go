@@ -20,7 +20,7 @@ type Table struct {
 	Rows [][]any
 }
 
-// Tables runs statements of any kind atomically, and returns a table for each. The package fnsql is built on it.
+// Tables runs statements of any kind atomically, and returns a table for each.
 func (Database) Tables(statements ...Statement) ([]Table, error) {
 	const call = "sql"
 	ops, err := operations(call, statements, "", nil)
@@ -36,20 +36,28 @@ func (Database) Tables(statements ...Statement) ([]Table, error) {
 	}
 	tables := make([]Table, len(statements))
 	for i := range tables {
-		result := &response.Results[i]
-		if result.Error != "" {
-			return nil, result.asError(call)
-		}
-		if result.RowsCut {
-			message := "the statements are committed, but their rows exceed the size limit"
-			return nil, &Error{Call: call, Code: "PAYLOAD_TOO_LARGE", Message: message}
-		}
-		tables[i] = Table{Result: result.result(), Columns: result.Columns, Types: result.Types}
-		if tables[i].Rows, err = typedRows(result.Rows, result.Types); err != nil {
-			return nil, &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
+		if tables[i], err = response.Results[i].table(call, committedButCut); err != nil {
+			return nil, err
 		}
 	}
 	return tables, nil
+}
+
+const committedButCut = "the statements are committed, but their rows exceed the size limit"
+
+// table decodes the result of one statement. ifCut is the message for rows that did not fit into memory.
+func (r *reply) table(call, ifCut string) (table Table, err error) {
+	if r.Error != "" {
+		return Table{}, r.asError(call)
+	}
+	if r.RowsCut {
+		return Table{}, &Error{Call: call, Code: "PAYLOAD_TOO_LARGE", Message: ifCut}
+	}
+	table = Table{Result: r.result(), Columns: r.Columns, Types: r.Types}
+	if table.Rows, err = typedRows(r.Rows, r.Types); err != nil {
+		return Table{}, &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
+	}
+	return table, nil
 }
 
 func typedRows(data []byte, types []string) (rows [][]any, err error) {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"orama/fn"
-	"orama/fn/fnsql"
+	_ "orama/fn/fnsql"
 	"orama/fn/fntest"
 )
 
@@ -83,49 +83,119 @@ func TestFailuresAreErrors(t *testing.T) {
 	}
 }
 
-func TestATransactionIsAtomicAndHasNoEarlyResults(t *testing.T) {
-	db := open(t)
-	count := func() any { return value(t, db, "SELECT count(*) FROM t") }
-	begin := func() (*sql.Tx, sql.Result) {
-		tx, err := db.BeginTx(context.Background(), nil)
-		expect(t, err, nil)
-		buffer := []byte("first")
-		result, err := tx.Exec("INSERT INTO t(v) VALUES (?)", buffer)
-		expect(t, err, nil)
-		copy(buffer, "other")
-		return tx, result
-	}
-	for _, ask := range []func(*sql.Tx, sql.Result) error{
-		func(tx *sql.Tx, _ sql.Result) error { return tx.QueryRow("SELECT 1").Scan(new(int)) },
-		func(_ *sql.Tx, result sql.Result) error { _, err := result.RowsAffected(); return err },
-		func(_ *sql.Tx, result sql.Result) error { _, err := result.LastInsertId(); return err },
-	} {
-		tx, result := begin()
-		expect(t, ask(tx, result), fnsql.ErrNotCommitted)
-		expect(t, tx.Commit(), fnsql.ErrNotCommitted)
-	}
-	tx, result := begin()
-	expect(t, tx.Rollback(), nil)
-	_, err := result.RowsAffected()
-	expect(t, err != nil, true)
-	tx, _ = begin()
-	tx.Exec("INSERT INTO t(v) SELECT v FROM t")
-	expect(t, fn.Code(tx.Commit()), "CONSTRAINT_VIOLATION")
-	tx, _ = begin()
-	_, err = tx.Exec("INSERT INTO t(v) VALUES (:v)", sql.Named("other", 1))
-	expect(t, err != nil && tx.Commit() == err, true)
-	tx, _ = begin()
-	tx.Exec("INSERT INTO t(v) VALUES ($2)", 1)
-	expect(t, tx.Commit() != nil, true)
-	expect(t, count(), int64(0))
+func begin(t *testing.T, db *sql.DB) *sql.Tx {
+	t.Helper()
+	tx, err := db.BeginTx(context.Background(), nil)
+	expect(t, err, nil)
+	result, err := tx.Exec("INSERT INTO t(v) VALUES ('first')")
+	expect(t, err, nil)
+	id, _ := result.LastInsertId()
+	expect(t, id, int64(1))
+	return tx
+}
 
-	tx, result = begin()
+const values = "SELECT coalesce(group_concat(v), '') FROM (SELECT v FROM t ORDER BY id)"
+
+func TestATransactionSeesItsOwnChangesAndHidesThem(t *testing.T) {
+	db := open(t)
+	expect(t, begin(t, db).Rollback(), nil)
+	tx := begin(t, db)
 	tx.Exec("INSERT INTO t(v) VALUES (last_insert_rowid())")
-	expect(t, count(), int64(0))
+	var inside string
+	expect(t, tx.QueryRow(values).Scan(&inside), nil)
+	expect(t, []any{inside, value(t, db, values)}, []any{"first,1", ""})
 	expect(t, tx.Commit(), nil)
-	id, err := result.LastInsertId()
-	expect(t, []any{id, err}, []any{int64(1), nil})
-	expect(t, value(t, db, "SELECT group_concat(v) FROM (SELECT v FROM t ORDER BY id)"), "first,1")
+	expect(t, value(t, db, values), "first,1")
+}
+
+func TestCommitFailsAfterAFailedStatement(t *testing.T) {
+	db := open(t)
+	for code, failures := range map[string][]func(*sql.Tx){
+		"CONSTRAINT_VIOLATION": {
+			func(tx *sql.Tx) { tx.Exec("INSERT INTO t(v) SELECT v FROM t") },
+			func(tx *sql.Tx) { tx.Exec("INSERT OR ROLLBACK INTO t(v) SELECT v FROM t") },
+		},
+		"PAYLOAD_TOO_LARGE": {
+			func(tx *sql.Tx) { tx.Exec("INSERT INTO t(v) VALUES (?)", strings.Repeat("x", 5<<20)) },
+		},
+		"INVALID_ARGUMENT": {
+			func(tx *sql.Tx) { tx.Exec("INSERT INTO t(v) VALUES (:v)", sql.Named("other", 1)) },
+			func(tx *sql.Tx) { tx.Exec("INSERT INTO t(v) VALUES ($2)", 1) },
+			func(tx *sql.Tx) { tx.Exec("INSERT INTO t(v) VALUES (?)", struct{}{}) },
+			func(tx *sql.Tx) { tx.Exec("INSERT INTO t(v) VALUES (?)", math.NaN()) },
+			func(tx *sql.Tx) { tx.Exec("") },
+			func(tx *sql.Tx) { tx.QueryRow("SELECT missing FROM t").Scan(new(int)) },
+			func(tx *sql.Tx) { tx.Exec("ROLLBACK TO missing") },
+			func(tx *sql.Tx) { tx.Exec("BEGIN") },
+		},
+	} {
+		for _, fail := range failures {
+			tx := begin(t, db)
+			fail(tx)
+			tx.Exec("SAVEPOINT late; ROLLBACK TO late")
+			tx.Exec("INSERT INTO t(v) VALUES ('last')")
+			expect(t, fn.Code(tx.Commit()), code)
+			expect(t, value(t, db, values), "")
+		}
+	}
+}
+
+func TestASavepointUndoesAFailure(t *testing.T) {
+	db := open(t)
+	tx := begin(t, db)
+	tx.Exec("SAVEPOINT entry")
+	tx.Exec("INSERT INTO t(v) VALUES ('undone')")
+	_, err := tx.Exec("INSERT INTO t(v) VALUES ('also undone'); INSERT INTO t(v) VALUES ('first')")
+	expect(t, fn.Code(err), "CONSTRAINT_VIOLATION")
+	tx.Exec(`ROLLBACK TO SAVEPOINT "Entry"`)
+	tx.Exec("INSERT INTO t(v) VALUES ('last')")
+	expect(t, tx.Commit(), nil)
+	expect(t, value(t, db, values), "first,last")
+}
+
+func TestAConnectionTakesTransactionControlAsText(t *testing.T) {
+	db := open(t)
+	ctx := context.Background()
+	conn, _ := db.Conn(ctx)
+	for _, statement := range []string{
+		"BEGIN IMMEDIATE", "INSERT INTO t(v) VALUES ('a')", "END",
+		"begin", "INSERT INTO t(v) VALUES ('undone')", "rollback",
+		"SAVEPOINT outer1", "INSERT INTO t(v) VALUES ('b')", "RELEASE outer1",
+		"INSERT INTO t(v) VALUES ('c'); BEGIN; INSERT INTO t(v) VALUES ('d'); COMMIT;",
+	} {
+		_, err := conn.ExecContext(ctx, statement)
+		expect(t, err, nil)
+	}
+	for _, statement := range []string{"BEGIN; INSERT INTO t(v) VALUES ('e'); SELEC; COMMIT", "COMMIT", "ROLLBACK"} {
+		_, err := conn.ExecContext(ctx, statement)
+		expect(t, fn.Code(err), "INVALID_ARGUMENT")
+	}
+	expect(t, value(t, db, values), "a,b,c,d")
+}
+
+// GORM drops a table like this, and ignores the first error.
+func TestADropDoesNotCascade(t *testing.T) {
+	db := open(t)
+	value(t, db, "INSERT INTO t DEFAULT VALUES RETURNING id")
+	value(t, db, "CREATE TABLE child(id REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES (1) RETURNING id")
+	db.Exec("PRAGMA foreign_keys = OFF")
+	_, err := db.Exec("DROP TABLE IF EXISTS t")
+	expect(t, fn.Code(err), "CONSTRAINT_VIOLATION")
+	_, err = db.Exec("PRAGMA foreign_keys = OFF; DROP TABLE t")
+	expect(t, []any{err, value(t, db, "SELECT count(*) FROM child")}, []any{nil, int64(1)})
+}
+
+func TestAReadOnlyTransactionKeepsItsSnapshot(t *testing.T) {
+	db := open(t)
+	tx, _ := db.BeginTx(context.Background(), &sql.TxOptions{ReadOnly: true})
+	for _, insert := range []string{"a", "b"} {
+		var seen string
+		expect(t, []any{tx.QueryRow(values).Scan(&seen), seen}, []any{nil, ""})
+		value(t, db, "INSERT INTO t(v) VALUES (?) RETURNING v", insert)
+	}
+	_, err := tx.Exec("DELETE FROM t")
+	expect(t, strings.Contains(err.Error(), "read-only"), true)
+	expect(t, tx.Rollback(), nil)
 }
 
 // SQLite itself numbers the parameters of these generated statements.

@@ -4,8 +4,8 @@
 //
 //	db, err := sql.Open("orama", "")
 //
-// A transaction queues its writes, and Commit runs them atomically. It cannot read, and its results are known only after
-// Commit. Asking earlier is an error, after which the transaction commits nothing.
+// Transactions are serializable. As with PostgreSQL, Commit fails after a failed statement, unless the program has rolled
+// back to an earlier savepoint.
 package fnsql
 
 import (
@@ -33,32 +33,34 @@ func (Driver) Open(name string) (driver.Conn, error) {
 	return &connection{}, nil
 }
 
-// tables is the host call, which tests replace.
-var tables = fn.DB().Tables
+type connection struct{ host fn.Connection }
 
-type connection struct {
-	// open is set between BeginTx and the end of that transaction.
-	open *transaction
+func (c *connection) Close() error {
+	if c.host.InTransaction() {
+		return transaction{c}.Rollback()
+	}
+	return nil
 }
 
-func (c *connection) Close() error { return nil }
-
 func (c *connection) Ping(ctx context.Context) error {
-	_, err := run(ctx, fn.SQL("SELECT 1"))
+	_, err := c.run(ctx, "SELECT 1", nil)
 	return err
 }
 
-func (c *connection) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	statement, err := bind(query, args)
-	switch {
-	case err != nil && c.open != nil:
-		return nil, c.open.fail(err)
-	case err != nil:
-		return nil, err
-	case c.open != nil:
-		return c.open.queue(statement), nil
+// ResetSession runs when the pool hands the connection out again, which may be in a later invocation.
+func (c *connection) ResetSession(context.Context) error { return c.host.ForgetAbandoned() }
+
+// CheckNamedValue converts as database/sql does, so that an argument that it rejects fails the transaction too.
+func (c *connection) CheckNamedValue(arg *driver.NamedValue) error {
+	value, err := driver.DefaultParameterConverter.ConvertValue(arg.Value)
+	if err == nil {
+		arg.Value = value
 	}
-	table, err := run(ctx, statement)
+	return c.host.Fail(err)
+}
+
+func (c *connection) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	table, err := c.run(ctx, query, args)
 	if err != nil {
 		return nil, err
 	}
@@ -66,14 +68,7 @@ func (c *connection) ExecContext(ctx context.Context, query string, args []drive
 }
 
 func (c *connection) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	if c.open != nil {
-		return nil, c.open.fail(ErrNotCommitted)
-	}
-	statement, err := bind(query, args)
-	if err != nil {
-		return nil, err
-	}
-	table, err := run(ctx, statement)
+	table, err := c.run(ctx, query, args)
 	if err != nil {
 		return nil, err
 	}
@@ -81,15 +76,15 @@ func (c *connection) QueryContext(ctx context.Context, query string, args []driv
 }
 
 // run checks the context only before the call, which cannot be cancelled.
-func run(ctx context.Context, statement fn.Statement) (fn.Table, error) {
-	if err := ctx.Err(); err != nil {
-		return fn.Table{}, err
+func (c *connection) run(ctx context.Context, query string, args []driver.NamedValue) (fn.Table, error) {
+	statement, err := bind(query, args)
+	if err == nil {
+		err = ctx.Err()
 	}
-	all, err := tables(statement)
 	if err != nil {
-		return fn.Table{}, err
+		return fn.Table{}, c.host.Fail(err)
 	}
-	return all[0], nil
+	return c.runInTurn(ctx, statement)
 }
 
 type result struct{ of fn.Result }

@@ -1,7 +1,6 @@
 package fnsql
 
 import (
-	"bytes"
 	"database/sql/driver"
 	"fmt"
 	"slices"
@@ -17,10 +16,6 @@ func bind(query string, args []driver.NamedValue) (fn.Statement, error) {
 	hasNames := false
 	for i, arg := range args {
 		values[i] = arg.Value
-		// The caller may change its buffer before Commit.
-		if blob, isBlob := arg.Value.([]byte); isBlob {
-			values[i] = bytes.Clone(blob)
-		}
 		hasNames = hasNames || arg.Name != ""
 	}
 	if !hasNames {

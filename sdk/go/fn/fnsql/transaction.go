@@ -3,26 +3,38 @@ package fnsql
 import (
 	"context"
 	"database/sql/driver"
-	"errors"
+	"time"
 
 	"orama/fn"
 )
 
-// ErrNotCommitted is returned when a transaction is asked for rows or for a result before Commit.
-var ErrNotCommitted = errors.New("fnsql: a transaction runs at Commit, so it has no rows or results before. " +
-	"Read outside it and put the condition into the write, use last_insert_rowid() in a later statement, " +
-	"or get rows from fn.DB().Transaction. GORM needs SkipDefaultTransaction: true, " +
-	"and cannot use its own Transaction or change a column")
+// How long a transaction waits for that of another goroutine.
+const turnTimeout = 5 * time.Second
 
-var errNoResult = errors.New("fnsql: the statement has no result, because its transaction did not report a commit")
+// turnEnded wakes one waiting goroutine. The node knows whether a transaction is open, so a spare signal is harmless.
+var turnEnded = make(chan struct{}, 1)
 
-type transaction struct {
-	connection *connection
-	statements []fn.Statement
-	// err is why it must not commit. Libraries ignore the error of RowsAffected, and would act on a count of 0.
-	err error
-	// committed has the results after a successful Commit.
-	committed []fn.Table
+// runInTurn waits here if the statement begins a second transaction, because a host call blocks all goroutines.
+func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (fn.Table, error) {
+	for hasTurn := c.host.InTransaction(); ; hasTurn = true {
+		table, isBusy, err := c.host.Run(statement)
+		if !isBusy {
+			if hasTurn && (err != nil || !c.host.InTransaction()) {
+				select {
+				case turnEnded <- struct{}{}:
+				default:
+				}
+			}
+			return table, err
+		}
+		select {
+		case <-turnEnded:
+		case <-ctx.Done():
+			return fn.Table{}, ctx.Err()
+		case <-time.After(turnTimeout):
+			return fn.Table{}, err
+		}
+	}
 }
 
 func (c *connection) Begin() (driver.Tx, error) {
@@ -30,64 +42,25 @@ func (c *connection) Begin() (driver.Tx, error) {
 }
 
 // BeginTx accepts every isolation level, because transactions are serializable.
-func (c *connection) BeginTx(_ context.Context, options driver.TxOptions) (driver.Tx, error) {
-	if options.ReadOnly {
-		return nil, errors.New("fnsql: a transaction cannot read; fn.DB().Snapshot runs queries on one snapshot")
+func (c *connection) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	c.host.ReadOnly = options.ReadOnly
+	_, err := c.run(ctx, "BEGIN", nil)
+	c.host.ReadOnly = false
+	if err != nil {
+		return nil, err
 	}
-	c.open = &transaction{connection: c}
-	return c.open, nil
+	return transaction{c}, nil
 }
 
-func (t *transaction) queue(statement fn.Statement) driver.Result {
-	t.statements = append(t.statements, statement)
-	return queuedResult{t, len(t.statements) - 1}
-}
+type transaction struct{ connection *connection }
 
-func (t *transaction) fail(err error) error {
-	// The caller may take its count of 0 for a missing row, and never reach Commit.
-	if t.err == nil {
-		fn.LogError(err)
-	}
-	t.err = err
+func (t transaction) Commit() error   { return t.end("COMMIT") }
+func (t transaction) Rollback() error { return t.end("ROLLBACK") }
+
+// No error here is driver.ErrBadConn, after which database/sql could repeat a commit.
+func (t transaction) end(statement string) error {
+	_, err := t.connection.run(context.Background(), statement, nil)
+	// The connection returns to the pool, even if the node could not be asked.
+	t.connection.host = fn.Connection{}
 	return err
-}
-
-func (t *transaction) Rollback() error {
-	t.connection.open = nil
-	return nil
-}
-
-func (t *transaction) Commit() (err error) {
-	t.connection.open = nil
-	if t.err != nil || len(t.statements) == 0 {
-		return t.err
-	}
-	t.committed, err = tables(t.statements...)
-	return err
-}
-
-type queuedResult struct {
-	transaction *transaction
-	index       int
-}
-
-func (r queuedResult) get() (fn.Result, error) {
-	t := r.transaction
-	switch {
-	case t.connection.open == t:
-		return fn.Result{}, t.fail(ErrNotCommitted)
-	case t.committed == nil:
-		return fn.Result{}, errNoResult
-	}
-	return t.committed[r.index].Result, nil
-}
-
-func (r queuedResult) LastInsertId() (int64, error) {
-	known, err := r.get()
-	return known.LastInsertID, err
-}
-
-func (r queuedResult) RowsAffected() (int64, error) {
-	known, err := r.get()
-	return known.RowsAffected, err
 }
