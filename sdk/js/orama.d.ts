@@ -217,6 +217,8 @@ declare module "orama" {
     first<T = Row>(sql: Sql, ...args: Argument[]): Promise<T | undefined>;
     /** Runs a statement that writes. */
     exec(sql: Sql, ...args: Argument[]): Promise<Result>;
+    /** Runs the callback in a serializable transaction, which commits when it returns and rolls back if it throws. */
+    transaction<T>(callback: (tx: Transaction) => T | Promise<T>, options?: { readOnly?: boolean }): Promise<T>;
     /** Runs the statements atomically. */
     transaction(...statements: (Statement | Statement[] | string)[]): Promise<Result[]>;
     /** Runs several queries on one consistent snapshot, and returns the rows of each. */
@@ -234,6 +236,9 @@ declare module "orama" {
       ...statements: (Statement | Statement[] | string)[]
     ): Promise<{ results: Result[]; seq: number }>;
   };
+
+  /** An open transaction. Its statements see its own changes. */
+  export type Transaction = Pick<typeof db, "query" | "first" | "exec">;
 
   /** The database with the API of Cloudflare D1: `env.DB`. */
   export interface D1Database {

@@ -12,11 +12,13 @@ import {
   sendSql,
   startLeading,
 } from "./sql-queue.js";
+import { bindingHasTransaction, sendOnBinding } from "./sql-transactions.js";
 
 const { toObject, toObjects } = system;
 
 /** SQL that is certainly read-only. Anything else is queued as a possible write. */
 const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
+const TRANSACTION_CONTROL = /^\s*(begin|commit|end|rollback|savepoint|release)\b/i;
 const SCHEMA_CHANGE = /^\s*(create|alter|drop)\b/i;
 /** Limits of the SQL text cache: the number of entries, and the length of each. */
 const [TEXTS_MAX, TEXT_MAX_LENGTH] = [100, 2000];
@@ -72,7 +74,10 @@ function decodeBlobs(rows) {
       if (typeof row[at] === "object" && row[at]) row[at] = Array.from(Uint8Array.fromBase64(row[at].blob));
 }
 
-/** @type {Map<string, { start: string, onlyReads: boolean }>} A cache: analyzing SQL costs as much as a point read. */
+/**
+ * A cache: analyzing SQL costs as much as a point read.
+ * @type {Map<string, { start: string, onlyReads: boolean, control: string | undefined }>}
+ */
 const texts = new Map();
 
 /** @param {D1PreparedStatement} prepared */
@@ -80,7 +85,9 @@ function textOf(prepared) {
   const sql = `${prepared.statement}`;
   let text = texts.get(sql);
   if (text) return text;
-  text = { start: `{"sql":${JSON.stringify(sql.toWellFormed())},"args":[`, onlyReads: SINGLE_SELECT.test(sql) };
+  const start = `{"sql":${JSON.stringify(sql.toWellFormed())},"args":[`;
+  const onlyReads = SINGLE_SELECT.test(sql);
+  text = { start, onlyReads, control: onlyReads ? undefined : TRANSACTION_CONTROL.exec(sql)?.[1].toLowerCase() };
   if (texts.size === TEXTS_MAX) texts.clear();
   if (sql.length <= TEXT_MAX_LENGTH) texts.set(sql, text);
   return text;
@@ -96,12 +103,15 @@ let operationOf;
 function send(statements) {
   if (statements.length === 0) throw d1Error("D1_ERROR", "No SQL statements detected.");
   let access = statements.length === 1 ? READ : READ_ALONE;
+  /** @type {string | undefined} */
+  let control;
   const ops = joined(statements, (prepared) => {
     const text = textOf(prepared);
+    control ??= text.control;
     if (!text.onlyReads) access = WRITE;
     return operationOf(prepared, text);
   });
-  return sendSql(STATEMENTS, ops, access);
+  return control || bindingHasTransaction() ? sendOnBinding(ops, control) : sendSql(STATEMENTS, ops, access);
 }
 
 /** @typedef {(message: string, index: number) => Error} ErrorOf */
@@ -114,7 +124,7 @@ function resultAt(envelope, index, errorOf = queryError) {
   if (envelope.error) throw errorOf(messageOf(envelope), envelope.failed_index ?? 0);
   const result = envelope.results[index];
   if (result.error) throw errorOf(messageOf(result), index);
-  if (result.rows_cut) throw d1Error("D1_ERROR", "the write is committed, but its rows do not fit into memory");
+  if (result.rows_cut) throw d1Error("D1_ERROR", "the statement has run, but its rows do not fit into memory");
   result.columns ??= [];
   result.rows ??= [];
   if (result.blobs) decodeBlobs(result.rows);
@@ -159,6 +169,8 @@ async function execute(statements, errorOf) {
 async function executeOne(prepared, convert, option) {
   const text = textOf(prepared);
   const ops = operationOf(prepared, text);
+  if (text.control || bindingHasTransaction())
+    return convert(resultAt(await sendOnBinding(ops, text.control), 0), option, prepared);
   const leading = text.onlyReads && queueLeading(STATEMENTS, ops);
   let envelope = await (leading ? resolved : sendSql(STATEMENTS, ops, text.onlyReads ? READ : WRITE));
   if (leading) envelope = startLeading(leading);

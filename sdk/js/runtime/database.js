@@ -1,6 +1,6 @@
 // The namespace's SQL database.
 import { host } from "orama:native";
-import { invalid, noOptions, text } from "./arguments.js";
+import { invalid, noOptions, optionsOf, text } from "./arguments.js";
 import { encode, parseJson } from "./bytes.js";
 import { payload, toJson } from "./encoder.js";
 import { inObject } from "./operations.js";
@@ -16,6 +16,7 @@ import {
   parse,
   sendSql,
 } from "./sql-queue.js";
+import { inTransaction } from "./sql-transactions.js";
 import { argument, bound, rejectNamedArguments } from "./statement.js";
 
 function statementOf(first, args) {
@@ -38,6 +39,11 @@ const operation = (statement, member) =>
 export const operations = (statements, member) =>
   `${statements.flat().map((item) => operation(statementOf(item, []), member))}`;
 
+function throwError(envelope) {
+  if (envelope.error) throw errorIn(envelope);
+  return envelope;
+}
+
 function checked(response) {
   if (!response.error) return response;
   /** @type {import("orama").OramaError} */
@@ -52,7 +58,7 @@ function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) 
 }
 
 function throwRowsCut() {
-  throw new OramaError("the write is committed, but its rows do not fit into memory", "PAYLOAD_TOO_LARGE");
+  throw new OramaError("the statement has run, but its rows do not fit into memory", "PAYLOAD_TOO_LARGE");
 }
 
 const queued = (statement) => sendSql(QUERIES, operation(statement, AS_QUERY), READ);
@@ -74,6 +80,40 @@ async function commitAndPublish(topic, message, statements, isLiteral) {
   return { results: results.map(result), seq };
 }
 
+/**
+ * Calls a transaction's callback with its `tx`.
+ * @template T
+ * @param {(tx: import("orama").Transaction) => T | Promise<T>} callback
+ * @param {(op: string) => Promise<any>} send
+ */
+async function runCallback(callback, send) {
+  /** @type {Set<Promise<any>>} */
+  const running = new Set();
+  let hasReturned = false;
+  const runStatement = async (first, args) => {
+    if (hasReturned) throw invalid("the transaction has ended: use `tx` only until its callback returns", Error);
+    return result(throwError(await send(operation(statementOf(first, args), AS_EXEC))).results[0]);
+  };
+  const run = (first, args) => {
+    const done = runStatement(first, args);
+    running.add(done);
+    return done.finally(() => running.delete(done));
+  };
+  try {
+    const value = await callback({
+      query: async (first, ...args) => (await run(first, args)).rows,
+      first: async (first, ...args) => (await run(first, args)).rows[0],
+      exec: (first, ...args) => run(first, args),
+    });
+    hasReturned = true;
+    // The callback cannot have seen the errors of these.
+    await Promise.all(running);
+    return value;
+  } finally {
+    hasReturned = true;
+  }
+}
+
 /** @type {typeof import("orama").db} */
 export const db = {
   async query(first, ...args) {
@@ -86,11 +126,17 @@ export const db = {
 
   async exec(first, ...args) {
     const envelope = await sendSql(TRANSACTION, operation(statementOf(first, args), AS_EXEC), WRITE);
-    if (envelope.error) throw errorIn(envelope);
-    return result(envelope.results[0]);
+    return result(throwError(envelope).results[0]);
   },
 
+  /** @returns {Promise<any>} */
   async transaction(...statements) {
+    if (typeof statements[0] === "function") {
+      const [callback, options] = statements;
+      const { readOnly = false } = optionsOf(options, "db.transaction", ["readOnly"]);
+      if (typeof readOnly !== "boolean") throw invalid("readOnly must be true or false");
+      return inTransaction((send) => runCallback(callback, send), readOnly, throwError);
+    }
     const envelope = await sendSql(TRANSACTION, operations(statements, AS_EXEC), WRITE);
     return checked(envelope).results.map(result);
   },

@@ -5,6 +5,7 @@ import { host, system } from "orama:native";
 import { bind } from "./async-context.js";
 import { forgetOperations, hasPending, isWaiting, poll, waiting } from "./operations.js";
 import { forgetStatements } from "./sql-queue.js";
+import { forgetTransactions } from "./sql-transactions.js";
 import { TimerQueue } from "./timer-queue.js";
 
 // The engine can only inspect native promises, and a script may replace the global `Promise`.
@@ -222,6 +223,7 @@ export function endIfIdle() {
   if (timers.first) dropTimers();
   forgetOperations();
   forgetStatements();
+  forgetTransactions();
   turnStart = undefined;
   return true;
 }
@@ -260,6 +262,7 @@ export function reset() {
   unhandled.clear();
   forgetOperations();
   forgetStatements();
+  forgetTransactions();
   backgroundWork.clear();
   nextPoll = 0;
   turnStart = backgroundFailure = interruption = mainPromise = undefined;

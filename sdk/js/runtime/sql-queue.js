@@ -9,9 +9,9 @@ import { throwLastError } from "./platform.js";
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
 const { Promise } = globalThis;
 
-/** The kinds of `db_start`, and the blocking host function for each. */
-export const [QUERIES, TRANSACTION, STATEMENTS] = [0, 1, 2];
-const BLOCKING = ["db_query_batch", "db_transaction", "db_statements"];
+/** The kinds of `db_start`, and the blocking host function for each. To the host, the last two are the same kind. */
+export const [QUERIES, TRANSACTION, STATEMENTS, INTERACTIVE, INTERACTIVE_D1] = [0, 1, 2, 3, 4];
+const BLOCKING = ["db_query_batch", "db_transaction", "db_statements", "db_interactive", "db_interactive"];
 /** Access modes: a single read that may be batched, reads that must not be batched, and a possible write. */
 export const [READ, READ_ALONE, WRITE] = [0, 1, 2];
 /** `db_start` returns this instead of a descriptor if the result is ready. */
@@ -56,16 +56,17 @@ const toBytes = (/** @type {{ blob: string }} */ value) =>
   Object.defineProperty(Uint8Array.fromBase64(value.blob), "toJSON", AS_BASE64);
 
 /** D1's statements follow D1. The others have exact values, and are bound by number. */
-const requestOf = (kind, ops) => (kind === STATEMENTS ? `{"ops":[${ops}]}` : `{"exact_ops":[${ops}]}`);
+const requestOf = (kind, ops) =>
+  kind === STATEMENTS ? `{"ops":[${ops}]}` : kind < STATEMENTS ? `{"exact_ops":[${ops}]}` : ops;
 /** @param {number} kind @param {Uint8Array | null} bytes */
 export const parse = (kind, bytes) =>
-  system.parseEnvelope(bytes ?? throwLastError(), kind === STATEMENTS ? undefined : toBytes);
+  system.parseEnvelope(bytes ?? throwLastError(), kind === STATEMENTS || kind === INTERACTIVE_D1 ? undefined : toBytes);
 const callBlocking = (kind, ops) => host[BLOCKING[kind]](requestOf(kind, ops));
 
 /**
  * Runs a request, and returns the host's envelope or a promise of it.
  * @param {number} kind
- * @param {string} ops The JSON of the statements, separated by commas.
+ * @param {string} ops The JSON of the statements, separated by commas. For an interactive kind, the whole request.
  * @param {number} access
  * @param {boolean} [isDue] Whether a Durable Object's turn has ended. The queue may block, which would split the turn.
  */
@@ -169,7 +170,7 @@ export function advance() {
 
 function tryStart(kind, ops) {
   try {
-    return host.db_start(kind, requestOf(kind, ops));
+    return host.db_start(kind === INTERACTIVE_D1 ? INTERACTIVE : kind, requestOf(kind, ops));
   } catch {
     return 0;
   }

@@ -199,6 +199,14 @@ func perform(in input, value any) (any, error) {
 		return discard(fn.DB().Exec(in.Name, args...))
 	case "db_transaction":
 		return discard(fn.DB().Transaction(fn.SQL(in.Name, args...)))
+	case "db_begin":
+		var connection fn.Connection
+		for _, statement := range []fn.Statement{fn.SQL("BEGIN"), fn.SQL(in.Name, args...), fn.SQL("COMMIT")} {
+			if _, _, err := connection.Run(statement); err != nil {
+				return nil, err
+			}
+		}
+		return nil, nil
 	case "db_batch":
 		return nil, fn.DB().Snapshot(fn.Freshness{}, fn.SQL(in.Name, args...))
 	case "exec_and_publish":

@@ -78,6 +78,7 @@ function callsOf(input) {
     db_query: async () => Object.values((await db.first(statement())) ?? {})[0],
     db_execute: () => nothing(db.exec(statement())),
     db_transaction: () => nothing(db.transaction(statement())),
+    db_begin: () => nothing(db.transaction((tx) => tx.exec(statement()))),
     db_batch: () => nothing(db.snapshot(statement())),
     exec_and_publish: () => nothing(db.execAndPublish(other, input.value ?? "", statement())),
   };

@@ -241,6 +241,11 @@ fn run_sql<T: Natural>(request: &Request, args: &[Arg]) -> Result<Option<String>
         }
         "db_execute" => db::exec(sql, args).map(none),
         "db_transaction" => db::transaction(&statements).map(none),
+        "db_begin" => {
+            let mut tx = db::begin()?;
+            tx.exec(statements[0].0, statements[0].1.as_ref())?;
+            tx.commit().map(none)
+        }
         "db_batch" => db::snapshot(Default::default(), &statements).map(none),
         "exec_and_publish" => {
             db::exec_and_publish(&request.other, &request.value, &statements).map(none)

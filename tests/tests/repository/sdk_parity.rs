@@ -18,6 +18,8 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("unwrap", "`source` of errors in Rust"),
     ("is", "a method for Go's `errors.Is`"),
     ("tables", "the base of Go's database/sql driver"),
+    ("in_transaction", "the base of Go's database/sql driver"),
+    ("forget_abandoned", "the base of Go's database/sql driver"),
     ("parse_json", "`Json::parse` in Rust"),
     ("log", "a macro in Rust"),
     ("log_info", "`Log` in Go"),
@@ -179,6 +181,7 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
     ),
     (&["code", "error", "is", "unwrap"], "`OramaError`"),
     (&["tables"], "`raw()` of D1's statements"),
+    (&["in_transaction", "forget_abandoned"], "`db.transaction`"),
     (&["into"], "results have their rows"),
     (
         &["storage_read", "storage_delete_shared", "invoke_async_with"],

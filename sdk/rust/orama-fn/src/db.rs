@@ -11,11 +11,14 @@
 //! # Ok(()) }
 //! ```
 
+mod interactive;
+
 use std::time::Duration;
 
 use crate::host::{call, take_json};
 use crate::json::{not_finite, to_f32};
 use crate::{base64, Error, Json, Result};
+pub use interactive::{begin, begin_read_only, Transaction};
 
 /// A statement argument: a number, a string, bytes, a `bool`, or `None` for NULL. A value that would
 /// change, such as NaN, fails the statement.

@@ -99,6 +99,7 @@ pub(super) fn rows() -> Vec<Row> {
         ("db_query", "db_query_batch db_start db_finish", text("SELECT ?"), bad_sql(), Unavailable),
         ("db_execute", "db_transaction", insert(), bad_sql(), Unavailable),
         ("db_transaction", "db_transaction", insert(), bad_sql(), Unavailable),
+        ("db_begin", "db_interactive", insert(), bad_sql(), Unavailable),
         ("db_batch", "db_query_batch", name("SELECT 1"), bad_sql(), Unavailable),
         ("exec_and_publish", "exec_and_publish", insert(), bad_sql(), Unavailable),
     ];
@@ -132,7 +133,7 @@ const WITHOUT_ROW: [(&str, &str); 7] = [
          service_reply tcp_send tcp_start web_call web_result websocket_accept_start websocket_pair websocket_pair_send
          websocket_release websocket_respond websocket_send websocket_start websocket_take",
     ),
-    ("it serves Go's database/sql", "db_typed_statements"),
+    ("it serves Go's Tables", "db_typed_statements"),
     ("it needs a workflow run", "workflow_step"),
     (
         "they need a Durable Object",
