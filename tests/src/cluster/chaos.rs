@@ -29,6 +29,8 @@ pub enum Fault {
     KillAndRestart,
     /// SIGSTOP for longer than an election, so a leader resumes without knowing that it was replaced.
     Pause,
+    /// Every data group's leader hands over to another node, twice.
+    TransferLeaders,
     /// No packet passes between two nodes.
     Cut,
     /// Packets pass one way.
@@ -80,7 +82,12 @@ impl Chaos {
     /// Returns each supported fault once, in random order.
     pub fn shuffled_faults(&self, rng: &mut Rng) -> Vec<Fault> {
         use Fault::*;
-        let mut kinds = vec![KillAndRestart, Pause, RestartAllAtNewAddresses];
+        let mut kinds = vec![
+            KillAndRestart,
+            Pause,
+            TransferLeaders,
+            RestartAllAtNewAddresses,
+        ];
         if self.net == Net::Namespaces {
             kinds.extend([Cut, CutOneWay, IsolateLeader, Loss, Slow]);
         }
@@ -108,6 +115,13 @@ impl Chaos {
                 cluster.node(i).pause();
                 sleep_between(rng, 3.0, 4.0).await;
                 cluster.node(i).resume();
+            }
+            Fault::TransferLeaders => {
+                for group in cluster.data_groups(i).await.repeat(2) {
+                    let leader = cluster.leader(i, group).await.unwrap_or(j);
+                    let successor = (leader + 1) % self.nodes;
+                    cluster.make_leader(i, group, successor).await;
+                }
             }
             Fault::Cut => {
                 cluster.cut(i, j);

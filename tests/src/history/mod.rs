@@ -3,6 +3,7 @@
 //! - [`clients`] operate on registers, [`Recorder`] collects their [`Event`]s, and [`check`] checks each key.
 //! - [`versions`] checks a counter, such as the version number of a function.
 //! - [`lists`] checks append-only lists.
+//! - [`transactions`] checks that transactions over several lists are strictly serializable.
 
 pub mod clients;
 pub mod lists;
@@ -10,6 +11,7 @@ mod register;
 #[cfg(test)]
 mod register_tests;
 mod search;
+pub mod transactions;
 pub mod versions;
 
 pub use register::{Violation, check};

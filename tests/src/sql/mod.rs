@@ -5,10 +5,12 @@
 //! - [`workload`]: random statements that could make replicas diverge.
 //! - [`many`]: creates many databases.
 //! - [`rows`], [`lists`], [`bank`]: workloads whose operations are recorded and checked.
+//! - [`interactive`]: checked workloads of interactive transactions, which run in a function.
 
 pub mod bank;
 #[cfg(test)]
 mod fake;
+pub mod interactive;
 pub mod lists;
 pub mod many;
 pub mod replicas;

@@ -1,6 +1,7 @@
 //! Chaos test: the register, list and bank workloads use three members and a worker during kills, pauses,
-//! partitions, address changes and full disks. The history must be linearizable, the bank's total constant, and no
-//! acknowledged write lost.
+//! partitions, leadership transfers, address changes and full disks. The history must be linearizable, the bank's
+//! total constant, and no acknowledged write lost. Interactive transactions run beside them, and must be strictly
+//! serializable.
 //!
 //! CI injects each fault once, which takes about a minute. `tests/chaos` runs longer. `ORAMA_CHAOS_SECS` sets the
 //! length of one run, and `ORAMA_TEST_SEED` replays it.
@@ -11,10 +12,11 @@ use futures::future::join_all;
 use orama_tests::cluster::{Chaos, Cluster, Convergence, Net, in_private_network};
 use orama_tests::history::{self, Outcome, Recorder};
 use orama_tests::sql::bank::Bank;
+use orama_tests::sql::interactive::{self, Isolation, Kind};
 use orama_tests::sql::lists::{self, Lists};
 use orama_tests::sql::rows::{self, Rows};
 use orama_tests::sql::{Database, replicas};
-use orama_tests::{Rng, Tenant, seed, setting, size};
+use orama_tests::{Rng, Tenant, eventually, seed, setting, size};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -27,6 +29,12 @@ const THREE_NODES: Convergence = Convergence {
 };
 /// Their names put them into three different data groups.
 const NAMESPACES: [&str; 3] = ["fault-a", "fault-c", "fault-d"];
+/// The interactive workloads of each namespace.
+const INTERACTIVE: [&[Kind]; 3] = [
+    &[Kind::Lists],
+    &[Kind::Bank],
+    &[Kind::SkewByKey, Kind::SkewByPredicate],
+];
 /// Low enough for several snapshots in a run. Data groups take a snapshot after twenty times as many entries.
 const SNAPSHOT_EVERY: &str = "10";
 
@@ -56,6 +64,41 @@ async fn workloads(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> W
     }
 }
 
+async fn interactive_workloads(
+    cluster: &Cluster,
+    all_workloads: &[Workloads],
+) -> Vec<interactive::Workload> {
+    let mut opened = Vec::new();
+    for (Workloads { tenant, .. }, kinds) in all_workloads.iter().zip(INTERACTIVE) {
+        interactive::deploy(tenant).await;
+        let nodes: Vec<Tenant> = (0..=WORKER)
+            .map(|i| cluster.node(i).client_for(tenant).with_own_connections())
+            .collect();
+        for kind in kinds {
+            opened.push(interactive::Workload::open(*kind, &nodes, Isolation::HalfLocked).await);
+        }
+    }
+    opened
+}
+
+/// Call it when the faults have ended. Conflicts are a matter of chance, so it waits for them.
+async fn await_enough_transactions(workloads: &[interactive::Workload]) {
+    for workload in workloads {
+        let counts = workload.counts();
+        println!("{:?} during the faults: {counts:?}", workload.kind);
+        assert!(counts.commits >= 5, "too few transactions committed");
+    }
+    for workload in workloads {
+        eventually(async || {
+            let counts = workload.counts();
+            let is_enough = counts.commits >= 30 && counts.conflicts >= 3;
+            let complaint = format!("{:?} has only {counts:?}", workload.kind);
+            is_enough.then_some(()).ok_or(complaint)
+        })
+        .await;
+    }
+}
+
 /// Sends several reads at once, so that the workloads' calls are held in bursts.
 async fn keep_busy(worker: Database, pause: Duration, stopped: watch::Receiver<bool>) {
     let worker = worker.timeout(Duration::from_secs(5));
@@ -81,6 +124,7 @@ async fn chaos(net: Net, length: Duration) {
     for namespace in NAMESPACES {
         all_workloads.push(workloads(&cluster, namespace, &recorder).await);
     }
+    let transactions = interactive_workloads(&cluster, &all_workloads).await;
     // The pause between two operations of a client.
     let pause = Duration::from_millis(size(75, 25));
     let (stop, stopped) = watch::channel(false);
@@ -98,6 +142,12 @@ async fn chaos(net: Net, length: Duration) {
         }
     }
 
+    for workload in &transactions {
+        for _ in 0..3 {
+            let workload = workload.clone();
+            clients.spawn(workload.client(rng.fork(), pause * 3, stopped.clone()));
+        }
+    }
     for workloads in &all_workloads {
         let worker = cluster.node(WORKER).client_for(&workloads.tenant);
         clients.spawn(keep_busy(
@@ -127,6 +177,7 @@ async fn chaos(net: Net, length: Duration) {
             began.elapsed()
         );
     }
+    await_enough_transactions(&transactions).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     stop.send_replace(true);
     while let Some(done) = clients.join_next().await {
@@ -141,6 +192,15 @@ async fn chaos(net: Net, length: Duration) {
             .await
             > 0.0
     );
+    for workload in &transactions {
+        let violations = workload.violations().await;
+        assert!(
+            violations.is_empty(),
+            "{:?} is not serializable (ORAMA_TEST_SEED={seed}):\n{}",
+            workload.kind,
+            violations.join("\n")
+        );
+    }
     for workloads in &all_workloads {
         workloads.rows.final_reads().await;
         workloads.lists.final_reads().await;

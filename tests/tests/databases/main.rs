@@ -19,3 +19,5 @@ mod recovery;
 mod replicas;
 mod scrub;
 mod search;
+mod serializable;
+mod transactions;
