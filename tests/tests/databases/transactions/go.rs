@@ -79,13 +79,13 @@ async fn transactions_work_in_every_way_to_run_go() {
     // A client that holds its body back has no lock.
     let mut client = TcpStream::connect(node.addr()).await.unwrap();
     let path = "/v1/functions/upload/invoke";
-    let head = raw::head("POST", path, &tenant.credential, "text/plain", 1 << 20);
+    let head = raw::head("POST", path, &tenant.credential, "text/plain", 2 << 20);
     client.write_all(&head).await.unwrap();
-    client.write_all(&vec![b'x'; 1 << 19]).await.unwrap();
+    client.write_all(&vec![b'x'; 1 << 20]).await.unwrap();
     gate::await_guests(&tenant, 1).await;
     let note = "INSERT INTO notes VALUES ('meanwhile')";
     database.exec(note, Vec::new()).await.done();
-    client.write_all(&vec![b'x'; 1 << 19]).await.unwrap();
+    client.write_all(&vec![b'x'; 1 << 20]).await.unwrap();
     let mut response = String::new();
     client.read_to_string(&mut response).await.unwrap();
     assert!(response.contains("126"), "{response}");
