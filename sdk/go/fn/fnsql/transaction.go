@@ -3,6 +3,7 @@ package fnsql
 import (
 	"context"
 	"database/sql/driver"
+	"runtime"
 	"time"
 
 	"orama/fn"
@@ -62,5 +63,7 @@ func (t transaction) end(statement string) error {
 	_, err := t.connection.run(context.Background(), statement, nil)
 	// The connection returns to the pool, even if the node could not be asked.
 	t.connection.host = fn.Connection{}
+	// Let the goroutines that watch its context end. After the handler, they would cost a look at every stack.
+	runtime.Gosched()
 	return err
 }
