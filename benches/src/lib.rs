@@ -10,6 +10,7 @@ pub mod in_process;
 pub mod load;
 pub mod nats;
 pub mod nodes;
+pub mod postgres;
 pub mod redis;
 pub mod report;
 pub mod runtimes;

@@ -101,6 +101,7 @@ const BY_NAME: &[Benchmark] = &[
     ("sql/migration", || Box::pin(sql::migration::section())),
     ("sql/reads", || Box::pin(sql::reads::section())),
     ("sql/search", || Box::pin(sql::search::section())),
+    ("sql/transfers", || Box::pin(sql::transfers::section())),
     ("workflows/steps", || Box::pin(workflows::steps())),
     ("workflows/retention", || {
         Box::pin(workflows::retention::section())

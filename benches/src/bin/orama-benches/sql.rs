@@ -1,4 +1,4 @@
-//! The replicated SQL databases, compared with etcd and plain SQLite.
+//! The replicated SQL databases, compared with etcd, plain SQLite and PostgreSQL.
 //!
 //! `SQL_SECONDS` (2) is the time for each measurement, and `SQL_NAMESPACES` (2000) the size of `sql/databases`.
 
@@ -7,6 +7,7 @@ pub(crate) mod migration;
 pub(crate) mod older;
 pub(crate) mod reads;
 pub(crate) mod search;
+pub(crate) mod transfers;
 pub(crate) mod writes;
 
 use std::time::Duration;
