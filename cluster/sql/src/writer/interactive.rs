@@ -134,7 +134,8 @@ impl Run {
         }
     }
 
-    /// Messages are left out, because their wording may differ between releases.
+    /// Programs branch on which constraint has failed, so those messages count, and a test pins their wording. Others are
+    /// left out, because they may differ between releases.
     fn add_to_digest(&mut self, result: &StatementResult) {
         let mut add = |bytes: &[u8]| {
             self.digest.update(&(bytes.len() as u64).to_le_bytes());
@@ -149,6 +150,10 @@ impl Run {
                     rows.columns.iter().for_each(|name| add(name.as_bytes()));
                     add(&rows.json);
                 }
+            }
+            Err(error) if error.code == SqlCode::ConstraintViolation => {
+                add(error.code.as_str().as_bytes());
+                add(error.message.as_bytes());
             }
             Err(error) => add(error.code.as_str().as_bytes()),
         }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rusqlite::ffi;
 
 use super::{CURRENT, ON_DISK, Scratch};
-use crate::raw::alloc::{self, Denied};
+use crate::raw::alloc::{self, Denied, READS};
 use crate::raw::writes;
 
 /// The minimum spare capacity of a growing file.
@@ -20,6 +20,8 @@ const SLACK: usize = 64 << 10;
 pub(super) struct Content {
     bytes: Bytes,
     journal: bool,
+    /// What a transaction's journal has taken from the memory of reads. It is returned when the file is closed.
+    shared_bytes: u64,
     scratch: Arc<Scratch>,
 }
 
@@ -36,6 +38,7 @@ impl Content {
         Self {
             bytes: Bytes::Memory(Vec::new()),
             journal,
+            shared_bytes: 0,
             scratch: CURRENT.with_borrow(Arc::clone),
         }
     }
@@ -61,6 +64,12 @@ impl Content {
             let current = CURRENT.with_borrow(Arc::clone);
             if end > current.limits.journal {
                 return Err(current.deny(Denied::Statement));
+            }
+            if current.limits.read && end > self.shared_bytes {
+                if !READS.take(end - self.shared_bytes) {
+                    return Err(current.deny(Denied::Reads));
+                }
+                self.shared_bytes = end;
             }
             return self.lengthen(end);
         }
@@ -267,7 +276,7 @@ impl Drop for Content {
         // Only the counters need updating. The buffer or file frees itself.
         let len = self.len();
         match self.bytes {
-            Bytes::Memory(_) if self.journal => {}
+            Bytes::Memory(_) if self.journal => READS.credit(self.shared_bytes),
             Bytes::Memory(_) => self.scratch.release_memory(len),
             Bytes::Disk(..) => ON_DISK.credit(len),
         }

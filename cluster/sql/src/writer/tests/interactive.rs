@@ -117,6 +117,58 @@ fn commit_fails_only_if_a_result_has_changed() {
 }
 
 #[test]
+fn failure_of_another_constraint_is_a_conflict() {
+    let mut db = database(&[
+        "CREATE TABLE shop AS SELECT 'sold out' AS state",
+        "CREATE TABLE orders(x)",
+        "CREATE TRIGGER t BEFORE INSERT ON orders BEGIN SELECT raise(ABORT, state) FROM shop; END",
+    ]);
+    let mut open = Open::new(&db);
+    let failed = open.op(exec("INSERT INTO orders VALUES (1)")).unwrap();
+    assert_eq!(failed.unwrap_err().message, "sold out");
+    db.done(vec![exec("UPDATE shop SET state = 'closed'")]);
+    assert!(is_conflict(open.commit(&mut db)));
+}
+
+/// They are part of the digest, so another wording needs new `SqlRules`, or replicas of two releases would diverge.
+#[test]
+fn messages_of_constraints_never_change() {
+    let db = database(&[
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, a INT NOT NULL CHECK (a > 0), b INT REFERENCES t, UNIQUE (a, b)) STRICT",
+        "CREATE UNIQUE INDEX by_square ON t(a * a) WHERE b IS NULL",
+        "INSERT INTO t VALUES (1, 1, 1), (2, 2, NULL)",
+        "CREATE VIRTUAL TABLE f USING fts5(x)",
+        "INSERT INTO f VALUES ('x')",
+    ]);
+    let mut open = Open::new(&db);
+    let inserts = [
+        "t VALUES (1, 3, 1)",
+        "t VALUES (3, 1, 1)",
+        "t VALUES (3, 2, NULL)",
+        "t VALUES (3, NULL, 1)",
+        "t VALUES (3, 0, 1)",
+        "t VALUES (3, 3, 9)",
+        "t VALUES (3, 'x', 1)",
+        "f(rowid, x) VALUES (1, 'y')",
+    ];
+    let messages = inserts.map(|values| {
+        let failed = open.op(exec(&format!("INSERT INTO {values}")));
+        failed.unwrap().unwrap_err().message
+    });
+    let expected = [
+        "UNIQUE constraint failed: t.id",
+        "UNIQUE constraint failed: t.a, t.b",
+        "UNIQUE constraint failed: index 'by_square'",
+        "NOT NULL constraint failed: t.a",
+        "CHECK constraint failed: a > 0",
+        "FOREIGN KEY constraint failed",
+        "cannot store TEXT value in INT column t.a",
+        "constraint failed",
+    ];
+    assert_eq!(messages, expected);
+}
+
+#[test]
 fn statements_keep_their_clock_and_random_numbers_on_any_thread() {
     let mut db = database(&["CREATE TABLE t(at, r)"]);
     let mut open = Open::new(&db);
@@ -201,6 +253,19 @@ fn limits_count_over_all_statements() {
         .private
         .run(&[exec(count)], Instant::now(), &Arc::default());
     assert!(matches!(late, Err(PrivateError::Statement(e)) if e.code == SqlCode::DeadlineExceeded));
+}
+
+#[test]
+fn pages_kept_for_savepoints_count_as_memory_of_reads() {
+    let rows = "INSERT INTO t SELECT zeroblob(500000) FROM json_each('[1,2,3,4,5,6,7,8]')";
+    let db = database(&["CREATE TABLE t(x)", rows]);
+    let mut open = Open::new(&db);
+    for _ in 0..5 {
+        open.savepoint(SavepointOp::Create);
+        open.run("UPDATE t SET x = randomblob(500000)");
+    }
+    let held = crate::raw::read_memory();
+    assert!(held >= 20_000_000, "{held}");
 }
 
 #[test]
