@@ -28,14 +28,14 @@ pub(super) const CLIENT_COPIES: Limits = Limits {
     per_node: 4,
     per_namespace: 2,
     waiting: 64,
-    spares_first: false,
+    exempt: 0,
 };
 /// Copies for other replicas have separate limits, so that clients cannot block a rebuild.
 const REPLICA_COPIES: Limits = Limits {
     per_node: 4,
     per_namespace: 4,
     waiting: 64,
-    spares_first: false,
+    exempt: 0,
 };
 /// The chunk size of an export. It is small, so that a slow client still reads often enough to stay within
 /// [`super::transfers::TRANSFER_TIMEOUT`].

@@ -20,8 +20,8 @@ pub(super) struct Limits {
     pub(super) per_namespace: usize,
     /// How many may wait on a node, at most half of them from one namespace. Further requests are rejected.
     pub(super) waiting: usize,
-    /// Whether a namespace's first is exempt from the node's limit.
-    pub(super) spares_first: bool,
+    /// How many of each namespace are exempt from the node's limit.
+    pub(super) exempt: usize,
 }
 
 /// The limits of reads.
@@ -29,7 +29,7 @@ pub(super) const READS: Limits = Limits {
     per_node: 64,
     per_namespace: 32,
     waiting: 4096,
-    spares_first: false,
+    exempt: 0,
 };
 
 /// Why no permit was granted.
@@ -41,8 +41,11 @@ pub(super) enum NoPermit {
     TimedOut,
 }
 
+#[derive(Clone)]
 struct Share {
     semaphore: Arc<Semaphore>,
+    /// The namespace's own slots beside those of the node.
+    exempt: Arc<Semaphore>,
     users: usize,
 }
 
@@ -59,7 +62,17 @@ pub(super) struct ConcurrencyLimiter {
 pub(super) struct Permit {
     _reservation: Reservation,
     _share: OwnedSemaphorePermit,
-    _node_slot: Option<OwnedSemaphorePermit>,
+    _node_slot: OwnedSemaphorePermit,
+}
+
+impl Permit {
+    fn new(reservation: Reservation, slots: (OwnedSemaphorePermit, OwnedSemaphorePermit)) -> Self {
+        Self {
+            _reservation: reservation,
+            _share: slots.0,
+            _node_slot: slots.1,
+        }
+    }
 }
 
 /// One running or waiting read, counted for its namespace until this is dropped.
@@ -108,21 +121,34 @@ impl ConcurrencyLimiter {
         self.node_slots.available_permits()
     }
 
-    /// Counts a request for its namespace. Also returns the namespace's semaphore and its previous count.
-    fn enter(self: &Arc<Self>, namespace: &Namespace) -> (Reservation, Arc<Semaphore>, usize) {
+    /// Counts a request for its namespace. Also returns the namespace's share as it was before.
+    fn enter(self: &Arc<Self>, namespace: &Namespace) -> (Reservation, Share) {
         let mut shares = self.shares.lock();
         let share = shares.entry(namespace.clone()).or_insert_with(|| Share {
             semaphore: Arc::new(Semaphore::new(self.limits.per_namespace)),
+            exempt: Arc::new(Semaphore::new(self.limits.exempt)),
             users: 0,
         });
-        let semaphore = Arc::clone(&share.semaphore);
-        let previous_users = share.users;
+        let before = share.clone();
         share.users += 1;
         let reservation = Reservation {
             limiter: Arc::clone(self),
             namespace: namespace.clone(),
         };
-        (reservation, semaphore, previous_users)
+        (reservation, before)
+    }
+
+    /// Takes a slot of the namespace and one of the node, if both are free.
+    fn free_slots(&self, share: &Share) -> Option<(OwnedSemaphorePermit, OwnedSemaphorePermit)> {
+        let take = |slots: &Arc<Semaphore>| Arc::clone(slots).try_acquire_owned().ok();
+        let own = take(&share.semaphore)?;
+        Some((own, take(&share.exempt).or_else(|| take(&self.node_slots))?))
+    }
+
+    /// Returns a permit if that needs no waiting.
+    pub(super) fn try_acquire(self: &Arc<Self>, namespace: &Namespace) -> Option<Permit> {
+        let (reservation, share) = self.enter(namespace);
+        Some(Permit::new(reservation, self.free_slots(&share)?))
     }
 
     /// Waits for a permit of the namespace, and then for a permit of the node.
@@ -131,36 +157,29 @@ impl ConcurrencyLimiter {
         namespace: &Namespace,
         deadline: Instant,
     ) -> Result<Permit, NoPermit> {
-        let (reservation, semaphore, namespace_users) = self.enter(namespace);
-        if let Ok(share) = Arc::clone(&semaphore).try_acquire_owned() {
-            let node_slot = Arc::clone(&self.node_slots).try_acquire_owned().ok();
-            if node_slot.is_some() || (self.limits.spares_first && namespace_users == 0) {
-                return Ok(Permit {
-                    _reservation: reservation,
-                    _share: share,
-                    _node_slot: node_slot,
-                });
-            }
+        let (reservation, share) = self.enter(namespace);
+        if let Some(slots) = self.free_slots(&share) {
+            return Ok(Permit::new(reservation, slots));
         }
         let already_waiting = self.waiting.fetch_add(1, Ordering::AcqRel);
         self.gauge.inc();
         let _waiting = Waiting(self);
         let per_namespace = self.limits.per_namespace;
         let waiting = self.limits.waiting;
-        if already_waiting >= waiting || namespace_users >= per_namespace + waiting / 2 {
+        if already_waiting >= waiting || share.users >= per_namespace + waiting / 2 {
             return Err(NoPermit::QueueFull);
         }
         let acquire_both = async {
-            let share = semaphore.acquire_owned().await.ok()?;
-            let node_slot = Arc::clone(&self.node_slots).acquire_owned().await.ok()?;
-            Some((share, node_slot))
+            let own = share.semaphore.acquire_owned().await.ok()?;
+            let node_slot = tokio::select! {
+                biased;
+                slot = share.exempt.acquire_owned() => slot,
+                slot = Arc::clone(&self.node_slots).acquire_owned() => slot,
+            };
+            Some((own, node_slot.ok()?))
         };
         match tokio::time::timeout_at(deadline.into(), acquire_both).await {
-            Ok(Some((share, node_slot))) => Ok(Permit {
-                _reservation: reservation,
-                _share: share,
-                _node_slot: Some(node_slot),
-            }),
+            Ok(Some(slots)) => Ok(Permit::new(reservation, slots)),
             _ => Err(NoPermit::TimedOut),
         }
     }
@@ -206,6 +225,26 @@ mod tests {
             "idle namespaces are removed"
         );
         assert_eq!(limiter.waiting.load(Ordering::Relaxed), 0);
+    }
+
+    #[tokio::test]
+    async fn exempt_slot_passes_to_the_next_of_its_namespace() {
+        let limits = Limits {
+            per_node: 1,
+            exempt: 1,
+            ..READS
+        };
+        let gauge = IntGauge::new("waiting", "of a test").unwrap();
+        let limiter = Arc::new(ConcurrencyLimiter::new(limits, gauge));
+        let (greedy, other) = (name("greedy"), name("other"));
+        let held = [(); 3].map(|()| limiter.try_acquire(&greedy));
+        assert_eq!(held.iter().flatten().count(), 2);
+        let first = limiter.try_acquire(&other).unwrap();
+        let mut second =
+            Box::pin(limiter.acquire(&other, Instant::now() + Duration::from_secs(60)));
+        assert!(futures::poll!(&mut second).is_pending());
+        drop(first);
+        assert!(second.await.is_ok());
     }
 
     #[tokio::test]

@@ -35,10 +35,10 @@ orama_proto::metrics! {
         /// Time that interactive transactions waited for their database's lock on this leader.
         pub(super) lock_wait_seconds: Histogram("orama_sql_lock_wait_seconds", &seconds()),
         /// Interactive transactions that reached a limit on this leader. With idle and hold they lost the lock. With
-        /// lock_wait and open they did not begin.
+        /// lock_wait and open they did not begin. With log they were rolled back.
         pub(super) transaction_limits: Counters(
             "orama_sql_interactive_limits_total",
-            &[("limit", &["idle", "hold", "lock_wait", "open"])],
+            &[("limit", &["idle", "hold", "lock_wait", "open", "log"])],
         ),
         /// Reads requested on this node, by consistency level and result.
         reads: Counters(

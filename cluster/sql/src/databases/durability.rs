@@ -20,8 +20,8 @@ const LOG_LONG_BYTES: u64 = 64 << 20;
 const READERS_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long emptying a log waits for a running entry. The other databases' logs grow meanwhile.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(2);
-/// A warning is logged when a log reaches this size, and whenever it has doubled.
-const LOG_WARN_BYTES: u64 = 256 << 20;
+/// A warning is logged when a log reaches this size, and whenever it has doubled. Slow transactions then have to end.
+pub(super) const LOG_WARN_BYTES: u64 = 256 << 20;
 /// Databases that are checkpointed at the same time when the floor is raised.
 const PARALLEL_SYNCS: usize = 4;
 

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use orama_proto::sql::{CommitCheck, DatabaseId, SqlLimits, SqlOp, Stamp};
 
+use super::durability::LOG_WARN_BYTES;
 use super::slot::Slot;
 use super::{Databases, Fenced};
 use crate::private::{Private, PrivateError};
@@ -15,6 +16,8 @@ use crate::{EngineFault, StatementResult};
 pub struct PrivateTransaction {
     slot: Arc<Slot>,
     private: Private,
+    /// The last applied entry when it began.
+    applied: u64,
 }
 
 impl Databases {
@@ -36,7 +39,10 @@ impl Databases {
         if let Err(why) = self.ready(&slot)? {
             return fenced(why);
         }
-        let schema_changes = slot.info.lock().schema_changes;
+        let (schema_changes, applied) = {
+            let info = slot.info.lock();
+            (info.schema_changes, info.mark.applied)
+        };
         let begun = self
             .readers
             .take_private(&slot)
@@ -48,7 +54,11 @@ impl Databases {
             return fenced("its file was replaced".into());
         }
         let private = begun?;
-        Ok(Ok(PrivateTransaction { slot, private }))
+        Ok(Ok(PrivateTransaction {
+            slot,
+            private,
+            applied,
+        }))
     }
 
     /// Discards a transaction whose last call has succeeded, and keeps its connection for the next.
@@ -71,6 +81,12 @@ impl PrivateTransaction {
         let timings = self.private.take_timings();
         self.slot.statements.lock().add(timings);
         results
+    }
+
+    /// Whether its snapshot keeps a write-ahead log from being truncated that has already grown far too long.
+    pub fn blocks_long_log(&self) -> bool {
+        let info = self.slot.info.lock();
+        info.blocked > 0 && info.log_bytes >= LOG_WARN_BYTES && info.mark.applied > self.applied
     }
 
     /// Whether a statement that can write has run.

@@ -12,6 +12,7 @@ use orama_proto::{GroupId, Timestamp};
 use orama_raft::Admission;
 use orama_sql::{EngineFault, PrivateError};
 
+use super::super::limiter::Permit;
 use super::super::reads::CancelOnDrop;
 use super::super::wire::{Progress, Response, TransactionCall, TransactionId};
 use super::super::{DataError, DataGroups, Replica};
@@ -24,7 +25,9 @@ fn unavailable(why: &str) -> Response {
 }
 
 fn not_open() -> Response {
-    unavailable("the transaction has expired, or the node that ran it has restarted")
+    unavailable(
+        "the transaction was ended, because its snapshot kept too many later writes in the write-ahead log, or because its node restarted",
+    )
 }
 
 fn no_thread() -> Response {
@@ -106,28 +109,19 @@ impl DataGroups {
         }
         let now = Instant::now();
         let gives_up_at = now + (deadline.saturating_duration_since(now) / 2).min(QUEUE_TIMEOUT);
-        let mut lock = None;
-        if takes_lock {
-            let locking = self.lock(&replica, &database, id, &ops, gives_up_at);
-            lock = Some(match locking.await? {
-                Locking::Granted(lock) => lock,
-                Locking::Deposed => return Ok(Response::Leader(replica.group.leader())),
-                Locking::TimedOut => {
-                    let why = "the database's lock was not free in time, because other transactions are slow or too many";
-                    return Ok(self.limit_reached("lock_wait", why));
-                }
-            });
-        }
+        let admitting = self.admit(
+            &replica,
+            &database,
+            id,
+            takes_lock.then_some(&ops[..]),
+            gives_up_at,
+        );
+        let (lock, slot) = match admitting.await? {
+            Ok(admitted) => admitted,
+            Err(response) => return Ok(response),
+        };
         let waited = started.elapsed();
         let call = self.0.transactions.insert(id, lock);
-        let limiter = &self.0.transactions.limiter;
-        let Ok(slot) = limiter.acquire(&database.namespace, gives_up_at).await else {
-            let why = format!(
-                "too many transactions are open: the limit is {} in a namespace, and {} on a node",
-                OPEN.per_namespace, OPEN.per_node
-            );
-            return Ok(self.limit_reached("open", &why));
-        };
         let begin = move || {
             let stamp = Stamp {
                 clock: Timestamp::now(),
@@ -150,6 +144,49 @@ impl DataGroups {
             progress.waited = waited;
         }
         Ok(response)
+    }
+
+    /// Waits for room among the open transactions, and for the lock if it has `writer_ops`. Nobody waits for room while
+    /// holding the lock. The inner error is the response to a transaction that cannot begin.
+    async fn admit(
+        &self,
+        replica: &Replica,
+        database: &DatabaseId,
+        id: TransactionId,
+        writer_ops: Option<&[SqlOp]>,
+        gives_up_at: Instant,
+    ) -> Result<Result<(Option<Lock>, Permit), Response>, DataError> {
+        let transactions = &self.0.transactions;
+        let limiter = match writer_ops {
+            Some(_) => &transactions.writers,
+            None => &transactions.readers,
+        };
+        let mut slot = None;
+        loop {
+            let lock = match writer_ops {
+                None => None,
+                Some(ops) => match self.lock(replica, database, id, ops, gives_up_at).await? {
+                    Locking::Granted(lock) => Some(lock),
+                    Locking::Deposed => return Ok(Err(Response::Leader(replica.group.leader()))),
+                    Locking::TimedOut => {
+                        let why = "the database's lock was not free in time, because other transactions are slow or too many";
+                        return Ok(Err(self.limit_reached("lock_wait", why)));
+                    }
+                },
+            };
+            if let Some(slot) = slot.or_else(|| limiter.try_acquire(&database.namespace)) {
+                return Ok(Ok((lock, slot)));
+            }
+            drop(lock);
+            slot = limiter.acquire(&database.namespace, gives_up_at).await.ok();
+            if slot.is_none() {
+                let why = format!(
+                    "too many transactions are open: the limit is {} in a namespace, and {} on a node",
+                    OPEN.per_namespace, OPEN.per_node
+                );
+                return Ok(Err(self.limit_reached("open", &why)));
+            }
+        }
     }
 
     fn limit_reached(&self, limit: &str, why: &str) -> Response {

@@ -19,21 +19,25 @@ use super::super::threads::Threads;
 use super::super::wire::TransactionId;
 use super::LIFETIME;
 
-/// Each open transaction has a connection, and up to 16 MiB of pages.
+/// Each open transaction has a connection, and up to 16 MiB of pages. Read-only ones are counted apart, so that they delay no
+/// write.
 pub(super) const OPEN: Limits = Limits {
     per_node: 64,
     per_namespace: 8,
     waiting: 4096,
-    spares_first: true,
+    exempt: 1,
 };
 const IDLE_MAX: Duration = Duration::from_millis(SQL_LOCK_IDLE_MAX_MILLIS);
 const HOLD_MAX: Duration = Duration::from_millis(SQL_LOCK_HOLD_MAX_MILLIS);
+/// How long a transaction may block a long write-ahead log. A truncation waits somewhat longer for it.
+const LOG_BLOCK_MAX: Duration = Duration::from_millis(150);
 /// How often the time limits are checked while a transaction is open.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(in crate::data) struct OpenTransactions {
     open: Mutex<HashMap<TransactionId, Open>>,
-    pub(super) limiter: Arc<ConcurrencyLimiter>,
+    pub(super) writers: Arc<ConcurrencyLimiter>,
+    pub(super) readers: Arc<ConcurrencyLimiter>,
     /// Not those of reads, so that no read waits for a transaction.
     pub(super) threads: Threads,
     opened: Arc<Notify>,
@@ -99,8 +103,9 @@ impl OpenTransactions {
         let queued = metrics.queued_transactions.clone();
         let transactions = Arc::new(Self {
             open: Mutex::default(),
-            limiter: Arc::new(ConcurrencyLimiter::new(OPEN, queued)),
-            threads: Threads::new(2 * OPEN.per_node),
+            writers: Arc::new(ConcurrencyLimiter::new(OPEN, queued.clone())),
+            readers: Arc::new(ConcurrencyLimiter::new(OPEN, queued)),
+            threads: Threads::new(3 * OPEN.per_node),
             opened: Arc::default(),
             metrics,
         });
@@ -154,12 +159,13 @@ impl OpenTransactions {
         drop(lock);
     }
 
-    /// Ends the private connection's transaction, on a thread.
+    /// Ends the private connection's transaction, on a thread. Its slot is free at once, for the lock's next holder.
     pub(super) fn discard(&self, work: Work) {
-        self.threads.submit(Box::new(move || {
-            let Work { _slot, .. } = work;
-            work.databases.end_private(work.private);
-        }));
+        let Work {
+            databases, private, ..
+        } = work;
+        let end = move || databases.end_private(private);
+        self.threads.submit(Box::new(end));
     }
 
     /// Takes the locks that others have waited too long for, and ends expired transactions. Returns whether any is open.
@@ -173,6 +179,12 @@ impl OpenTransactions {
             let is_wanted = |lock: &mut Lock| lock.scheduler.is_lock_wanted(&lock.database);
             if age >= LIFETIME {
                 expired.push(*id);
+            } else if age >= LOG_BLOCK_MAX
+                && (open.idle.as_ref()).is_some_and(|(work, _)| work.private.blocks_long_log())
+            {
+                expired.push(*id);
+                let limits = &self.metrics.transaction_limits;
+                limits.with_label_values(&["log"]).inc();
             } else if (is_idle || age >= HOLD_MAX)
                 && let Some(lock) = open.lock.take_if(is_wanted)
             {

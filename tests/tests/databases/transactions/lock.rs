@@ -1,5 +1,7 @@
 //! Who waits for an open transaction, and for how long, on members and workers.
 
+use std::time::Duration;
+
 use futures::future::{join_all, select_all};
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::collector::Collector;
@@ -132,7 +134,8 @@ async fn slow_transactions_delay_only_writes_and_only_within_the_limits() {
         readers.push(tokio::spawn(async move { run(&caller, "read only").await }));
     }
     gate::await_guests(&tenant, 8).await;
-    let result = run(&tenant, "increment").await;
+    assert_eq!(run(&tenant, "increment").await, 6);
+    let result = run(&tenant, "read only").await;
     expect_failure(result.as_str().unwrap(), "UNAVAILABLE", "8 in a namespace");
     assert_eq!(reached(&node, "open").await, 1.0);
 
@@ -142,7 +145,7 @@ async fn slow_transactions_delay_only_writes_and_only_within_the_limits() {
         let result = reader.await.unwrap();
         expect_failure(result.as_str().unwrap(), "DEADLINE_EXCEEDED", "10 s");
     }
-    assert_eq!(run(&tenant, "increment").await, 6);
+    assert_eq!(run(&tenant, "increment").await, 7);
 
     // Each of these keeps the lock for 2 s, so not all get it in time.
     let slow = Vec::from_iter((0..4).map(|_| {
@@ -154,4 +157,58 @@ async fn slow_transactions_delay_only_writes_and_only_within_the_limits() {
     expect_failure(result.as_str().unwrap(), "UNAVAILABLE", "lock was not free");
     assert!(reached(&node, "lock_wait").await >= 1.0);
     gate::release(&tenant).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_waits_for_room_without_the_lock() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let database = create_tables(&tenant).await;
+    deploy_script(&tenant).await;
+    let mut slow = Vec::new();
+    for _ in 0..8 {
+        slow.push(open(&tenant, "without the lock").await);
+    }
+    let caller = tenant.clone();
+    let ninth = tokio::spawn(async move { run(&caller, "increment").await });
+    // It ends at its own limit, or on a slow machine when the others have expired.
+    while !ninth.is_finished() {
+        database.exec(NOTE, Vec::new()).await.done();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    ninth.await.unwrap();
+    assert_eq!(reached(&node, "hold").await, 0.0);
+    gate::release(&tenant).await;
+    join_all(slow).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overlapping_snapshots_do_not_let_the_log_grow_without_end() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let database = create_tables(&tenant).await;
+    deploy_script(&tenant).await;
+    let fill = "INSERT INTO notes SELECT '' FROM json_each('[1,2,3,4,5,6,7,8]')";
+    database.exec(fill, Vec::new()).await.done();
+    let mut readers = Vec::new();
+    let mut rewrites = 0;
+    while reached(&node, "log").await == 0.0 {
+        assert!(rewrites < 200, "1.6 GB were written");
+        if node.metric("orama_sql_interactive_open").await < 3.0 || rewrites % 8 == 0 {
+            let caller = tenant.clone();
+            readers.push(tokio::spawn(async move { run(&caller, "read only").await }));
+        }
+        let rewrite = "UPDATE notes SET text = randomblob(1000000)";
+        database.exec(rewrite, Vec::new()).await.done();
+        rewrites += 1;
+    }
+    let mut results = std::pin::pin!(join_all(readers));
+    let results = loop {
+        gate::release(&tenant).await;
+        if let Ok(results) = tokio::time::timeout(Duration::from_millis(100), &mut results).await {
+            break results;
+        }
+    };
+    let results = Vec::from_iter(results.into_iter().map(|it| it.unwrap().to_string()));
+    assert!(results.concat().contains("write-ahead log"), "{results:?}");
 }
