@@ -10,6 +10,8 @@ import (
 type Connection struct {
 	// ReadOnly makes the transactions that it begins reject writes. They need no lock.
 	ReadOnly bool
+	// KeepOpen rejects statements that would end the open transaction.
+	KeepOpen bool
 	// transaction is 0 if none is open.
 	transaction int64
 }
@@ -72,6 +74,7 @@ func (c *Connection) send(request []byte) (*reply, error) {
 	request = append(request, `"arrays":true,"strict":true`...)
 	if c.InTransaction() {
 		request = strconv.AppendInt(append(request, `,"transaction":`...), c.transaction, 10)
+		request = strconv.AppendBool(append(request, `,"keep_open":`...), c.KeepOpen)
 	} else if c.ReadOnly {
 		request = append(request, `,"read_only":true`...)
 	}

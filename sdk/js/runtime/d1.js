@@ -18,7 +18,8 @@ const { toObject, toObjects } = system;
 
 /** SQL that is certainly read-only. Anything else is queued as a possible write. */
 const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
-const TRANSACTION_CONTROL = /^\s*(begin|commit|end|rollback|savepoint|release)\b/i;
+const TRANSACTION_CONTROL =
+  /^(?:\s|--[^\n]*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*(begin|commit|end|rollback|savepoint|release)\b/i;
 const SCHEMA_CHANGE = /^\s*(create|alter|drop)\b/i;
 /** Limits of the SQL text cache: the number of entries, and the length of each. */
 const [TEXTS_MAX, TEXT_MAX_LENGTH] = [100, 2000];

@@ -5,7 +5,7 @@ import { host, system } from "orama:native";
 import { bind } from "./async-context.js";
 import { forgetOperations, hasPending, isWaiting, poll, waiting } from "./operations.js";
 import { forgetStatements } from "./sql-queue.js";
-import { forgetTransactions } from "./sql-transactions.js";
+import { bindingHasTransaction, forgetTransactions } from "./sql-transactions.js";
 import { TimerQueue } from "./timer-queue.js";
 
 // The engine can only inspect native promises, and a script may replace the global `Promise`.
@@ -253,7 +253,7 @@ function dropTimers() {
 export function isReusable() {
   // Timers may remain, because an expected failure skips `settle`.
   if (timers.first) isDamaged ||= timers.takeAll().some(isAwaitable);
-  return !isDamaged && backgroundWork.size === 0;
+  return !isDamaged && backgroundWork.size === 0 && !bindingHasTransaction();
 }
 
 /** Discards the pending work of an invocation, so that the instance can be reused. */

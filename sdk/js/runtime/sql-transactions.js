@@ -58,8 +58,14 @@ class Turns {
 /** @type {Turns | undefined} */
 let turns;
 
-/** The host has rolled back what an invocation left open. */
-export const forgetTransactions = () => (turns = undefined);
+/**
+ * The host has rolled back what an invocation left open. `env.DB` stays in its transaction until a `ROLLBACK` or `BEGIN`,
+ * so that code which resumes later fails instead of committing its second half.
+ */
+export function forgetTransactions() {
+  const id = turns?.bindingId;
+  turns = id ? Object.assign(new Turns(), { bindingId: id }) : undefined;
+}
 
 /**
  * Runs `work` between `BEGIN` and `COMMIT`, or rolls back if it throws.
@@ -77,16 +83,16 @@ export async function inTransaction(work, isReadOnly, checked) {
     sendSql(INTERACTIVE, `{"exact_ops":[${op}],${member}}`, WRITE);
   try {
     const begun = checked(await request('{"sql":"BEGIN"}', `"read_only":${isReadOnly}`));
-    const send = (/** @type {string} */ op) => request(op, `"transaction":${begun.transaction}`);
+    const member = `"transaction":${begun.transaction}`;
     /** @type {T} */
     let value;
     try {
-      value = await work(send);
+      value = await work((op) => request(op, `${member},"keep_open":true`));
     } catch (error) {
-      await send('{"sql":"ROLLBACK"}');
+      await request('{"sql":"ROLLBACK"}', member);
       throw error;
     }
-    checked(await send('{"sql":"COMMIT"}'));
+    checked(await request('{"sql":"COMMIT"}', member));
     return value;
   } finally {
     own.pass();

@@ -127,6 +127,8 @@ func TestCommitFailsAfterAFailedStatement(t *testing.T) {
 			func(tx *sql.Tx) { tx.QueryRow("SELECT missing FROM t").Scan(new(int)) },
 			func(tx *sql.Tx) { tx.Exec("ROLLBACK TO missing") },
 			func(tx *sql.Tx) { tx.Exec("BEGIN") },
+			func(tx *sql.Tx) { tx.Exec("COMMIT") },
+			func(tx *sql.Tx) { tx.Exec("ROLLBACK") },
 		},
 	} {
 		for _, fail := range failures {
@@ -161,12 +163,19 @@ func TestAConnectionTakesTransactionControlAsText(t *testing.T) {
 		"BEGIN IMMEDIATE", "INSERT INTO t(v) VALUES ('a')", "END",
 		"begin", "INSERT INTO t(v) VALUES ('undone')", "rollback",
 		"SAVEPOINT outer1", "INSERT INTO t(v) VALUES ('b')", "RELEASE outer1",
-		"INSERT INTO t(v) VALUES ('c'); BEGIN; INSERT INTO t(v) VALUES ('d'); COMMIT;",
+		"BEGIN; INSERT INTO t(v) VALUES ('c'); INSERT INTO t(v) VALUES ('d'); COMMIT;",
 	} {
 		_, err := conn.ExecContext(ctx, statement)
 		expect(t, err, nil)
 	}
-	for _, statement := range []string{"BEGIN; INSERT INTO t(v) VALUES ('e'); SELEC; COMMIT", "COMMIT", "ROLLBACK"} {
+	for _, statement := range []string{
+		"BEGIN; INSERT INTO t(v) VALUES ('e'); SELEC; COMMIT", "COMMIT", "ROLLBACK",
+		// These would be more than one transaction.
+		"PRAGMA foreign_keys = OFF; INSERT INTO t(v) VALUES ('f'); BEGIN; DELETE FROM t; COMMIT",
+		"BEGIN; DELETE FROM t; COMMIT; SELECT 1",
+		"SAVEPOINT s; DELETE FROM t; RELEASE s; SELECT 1",
+		"DELETE FROM t; COMMIT",
+	} {
 		_, err := conn.ExecContext(ctx, statement)
 		expect(t, fn.Code(err), "INVALID_ARGUMENT")
 	}

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"sync"
+	"time"
 
 	"orama/fn"
 	_ "orama/fn/fnsql"
@@ -45,7 +45,8 @@ func run(name string) (string, error) {
 			group.Add(1)
 			go func() {
 				defer group.Done()
-				_, failures[i] = increment(runtime.Gosched)
+				// Together they take longer than one of them waits for another.
+				_, failures[i] = increment(func() { time.Sleep(300 * time.Millisecond) })
 			}()
 		}
 		group.Wait()

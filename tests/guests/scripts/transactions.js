@@ -21,7 +21,7 @@ const increment = (between) =>
 
 /** What Drizzle's driver for D1 does. */
 async function onBinding(DB, work) {
-  await DB.prepare("begin").run();
+  await DB.prepare("/* app */ begin").run();
   try {
     await work();
     await DB.prepare("commit").run();
@@ -43,6 +43,8 @@ const repeat = (count, statement) =>
     for (let done = 0; done < count; done++) await tx.exec(statement);
   });
 
+const nextInvocation = Promise.withResolvers();
+
 const cases = {
   increment: () => increment(),
   idle: () => increment(() => gate()),
@@ -56,11 +58,26 @@ const cases = {
       },
       { readOnly: true },
     ),
+  "without the lock": () =>
+    increment(async () => {
+      await db.exec("INSERT INTO notes VALUES ('outside')");
+      await gate();
+    }),
   "write outside": () => increment(() => db.exec("INSERT INTO notes VALUES ('outside')")),
   "call a writer": () => increment(() => invoke("script", { name: "note" })),
   note: () => db.exec("INSERT INTO notes VALUES ('called')").then(() => null),
   nested: () => increment(() => increment()),
   "leave open": (DB) => DB.exec("BEGIN\nUPDATE counter SET n = -1").then(() => null),
+  "commit inside": () => increment((tx) => tx.exec("UPDATE counter SET n = -1; COMMIT")),
+  "resume later": async (DB) => {
+    await DB.prepare("BEGIN").run();
+    nextInvocation.promise.then(() => DB.prepare("UPDATE counter SET n = -1").run());
+  },
+  "wake up": async () => {
+    nextInvocation.resolve();
+    await pause(1);
+    return counter();
+  },
   statements: (_, count) => repeat(count, "SELECT 1"),
   pages: (_, count) => repeat(count, "INSERT INTO notes VALUES (zeroblob(1000000))"),
 

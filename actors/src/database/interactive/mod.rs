@@ -10,9 +10,10 @@ use std::fmt;
 use std::time::Instant;
 
 use orama_cluster::{SqlQuery, TransactionControl, first_word};
-use orama_proto::sql::{MigrationChecks, OpDone, OpKind, ReadOptions, Rows, SqlError, SqlOutcome};
+use orama_proto::sql::{MigrationChecks, OpDone, OpKind, Rows, SqlError, SqlOutcome};
 use parking_lot::Mutex;
 
+use super::failure::NOTHING_CHANGED;
 use super::statements::{outcome_per_text, split};
 use super::{InteractiveRequest, ReadOrWrite, Sql, SqlCaller};
 use crate::runtime::transaction::OpenTransaction;
@@ -66,7 +67,7 @@ pub struct InteractiveResponse {
     pub transaction: Option<u64>,
     /// Whether nothing has run, because the invocation has another transaction.
     pub is_busy: bool,
-    /// The index of the last entry that the statements wrote, or 0.
+    /// The index of the entry that the statements committed, or 0.
     pub written: u64,
     /// Whether the transaction has lost the database's lock since its last call.
     pub lost_lock: bool,
@@ -78,7 +79,7 @@ struct Call<'a> {
     caller: SqlCaller<'a>,
     slot: &'a TransactionSlot,
     options: Options,
-    read: ReadOptions,
+    keeps_open: bool,
     deadline: Instant,
     open: Option<Transaction>,
     done: Vec<OpDone>,
@@ -142,7 +143,7 @@ impl Sql {
                 is_strict: request.is_strict,
                 began_with_savepoint: false,
             },
-            read: request.read,
+            keeps_open: request.keeps_open,
             deadline,
             open,
             done: Vec::new(),
@@ -203,14 +204,15 @@ impl Call<'_> {
 
     async fn run(&mut self, statements: Vec<SqlQuery>) -> Result<(), SqlError> {
         let mut ordinary = Vec::new();
-        for statement in statements {
+        let count = statements.len();
+        for (statement, number) in statements.into_iter().zip(1..) {
             let Some(control) = control_of(&statement) else {
                 ordinary.push(statement);
                 continue;
             };
             self.run_ordinary(std::mem::take(&mut ordinary)).await?;
             let result = match control {
-                Ok(control) => self.control(control).await,
+                Ok(control) => self.control(control, number == count).await,
                 Err(error) => Err(error),
             };
             // Libraries ignore the errors of savepoints, and would commit what they meant to undo.
@@ -227,11 +229,12 @@ impl Call<'_> {
         if statements.is_empty() {
             return Ok(());
         }
-        let outcome = match &mut self.open {
-            Some(open) => open.run(self.caller, statements, self.deadline).await,
-            None => self.run_outside(statements).await?,
-        };
-        match outcome {
+        let open = self.open.as_mut().ok_or_else(|| {
+            SqlError::invalid(format!(
+                "a call with BEGIN, COMMIT or a savepoint among its statements must start with BEGIN; {NOTHING_CHANGED}"
+            ))
+        })?;
+        match open.run(self.caller, statements, self.deadline).await {
             SqlOutcome::Committed(mut done) => {
                 self.done.append(&mut done);
                 Ok(())
@@ -244,37 +247,19 @@ impl Call<'_> {
         }
     }
 
-    /// Runs the statements of a script that are before or after its transactions.
-    async fn run_outside(&mut self, statements: Vec<SqlQuery>) -> Result<SqlOutcome, SqlError> {
-        let ends = Vec::from_iter(1..=statements.len());
-        let read = ReadOptions {
-            at_least: self.read.at_least.max(self.written),
-            ..self.read
-        };
-        let caller = guarding_drops(self.caller, &statements);
-        let ran = (self.sql).run_split(caller, statements, &ends, read, self.deadline);
-        match Box::pin(ran).await {
-            ReadOrWrite::Write(written) => {
-                let written = written?;
-                self.written = written.index;
-                Ok(written.outcome)
-            }
-            ReadOrWrite::Read(response) => {
-                let results = response?.results.into_iter();
-                let done = results.map(|rows| Ok(without_change(Some(rows?))));
-                done.collect::<Result<_, _>>().map(SqlOutcome::Committed)
-            }
-        }
-    }
-
-    async fn control(&mut self, control: TransactionControl) -> Result<(), SqlError> {
+    async fn control(
+        &mut self,
+        control: TransactionControl,
+        is_last: bool,
+    ) -> Result<(), SqlError> {
         match control {
             TransactionControl::Begin if self.open.is_some() => Err(SqlError::invalid(
                 "cannot start a transaction within a transaction",
             )),
             TransactionControl::Begin => self.begin(self.options).await,
-            TransactionControl::Commit => self.commit().await,
+            TransactionControl::Commit => self.commit(is_last).await,
             TransactionControl::Rollback => {
+                self.check_may_end(is_last)?;
                 let open = self.open.take().ok_or_else(|| not_active("rollback"))?;
                 open.roll_back();
                 Ok(())
@@ -293,7 +278,7 @@ impl Call<'_> {
             TransactionControl::Release(name) => {
                 let open = self.usable("release a savepoint")?;
                 if open.savepoints.release(&name)? == 0 && open.options.began_with_savepoint {
-                    self.commit().await?;
+                    self.commit(is_last).await?;
                 }
                 Ok(())
             }
@@ -322,10 +307,22 @@ impl Call<'_> {
         Ok(())
     }
 
-    async fn commit(&mut self) -> Result<(), SqlError> {
+    /// A statement after the end would commit alone.
+    fn check_may_end(&self, is_last: bool) -> Result<(), SqlError> {
+        let rule = if self.keeps_open {
+            "this transaction is ended by the code that began it, not by a COMMIT or ROLLBACK statement"
+        } else if !is_last {
+            "no statement may follow the end of a transaction in the same call"
+        } else {
+            return Ok(());
+        };
+        Err(SqlError::invalid(format!("{rule}; {NOTHING_CHANGED}")))
+    }
+
+    async fn commit(&mut self, is_last: bool) -> Result<(), SqlError> {
+        self.check_may_end(is_last)?;
         let open = self.open.take().ok_or_else(|| not_active("commit"))?;
-        let index = Box::pin(open.commit(self.caller, self.deadline)).await?;
-        self.written = self.written.max(index);
+        self.written = Box::pin(open.commit(self.caller, self.deadline)).await?;
         Ok(())
     }
 }

@@ -97,7 +97,7 @@ impl Transaction {
 
     /// Stands for a transaction that this node does not have.
     pub(super) fn gone(sql: &Sql, id: u64) -> Self {
-        let why = "it was left open at the end of an invocation or event, or had failed";
+        let why = "the transaction has already ended, or was left open at the end of an invocation or event";
         Self::new(sql, id, Err(SqlError::invalid(why)), Options::default())
     }
 
@@ -137,8 +137,7 @@ impl Transaction {
 
     /// Fails if it has ended, or has just passed a limit.
     pub(super) fn check(&mut self) -> Result<(), SqlError> {
-        let open = self.state.as_ref();
-        let open = open.map_err(|cause| caused_by("the transaction was rolled back", cause))?;
+        let open = self.state.as_ref().map_err(SqlError::clone)?;
         if open.has_expired() {
             return Err(self.fail(sql_error(TransactionError::TooLong)));
         }
@@ -165,18 +164,18 @@ impl Transaction {
 
     /// Rolls it back because of this error, which it returns.
     pub(super) fn fail(&mut self, error: SqlError) -> SqlError {
-        self.end(ending(&error), error.clone());
+        self.end(ending(&error), &error);
         error
     }
 
     pub(super) fn roll_back(mut self) {
-        self.end("rolled_back", SqlError::invalid("by its function"));
+        self.end("rolled_back", &SqlError::invalid("by its function"));
     }
 
-    fn end(&mut self, result: &str, cause: SqlError) {
+    fn end(&mut self, result: &str, cause: &SqlError) {
         if self.state.is_ok() {
             self.sql.0.metrics.transaction_ended(result);
-            self.state = Err(cause);
+            self.state = Err(caused_by("the transaction was rolled back", cause));
         }
     }
 

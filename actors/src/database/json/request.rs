@@ -38,7 +38,7 @@ pub struct BatchRequest {
     pub format: RowFormat,
 }
 
-/// `{"ops":[{"sql","args"}],"arrays","transaction","read_only","strict","failure"}`.
+/// `{"ops":[{"sql","args"}],"arrays","transaction","read_only","strict","keep_open","failure"}`.
 #[derive(Clone, PartialEq)]
 pub struct InteractiveRequest {
     /// It may be empty, to ask whether the transaction belongs to this invocation.
@@ -52,6 +52,8 @@ pub struct InteractiveRequest {
     pub is_read_only: bool,
     /// Whether such a transaction cannot commit after a failed statement that no savepoint undid.
     pub is_strict: bool,
+    /// Whether they must not end the transaction, because the SDK does that.
+    pub keeps_open: bool,
     /// The error of a statement that the SDK could not send.
     pub failure: Option<String>,
 }
@@ -65,6 +67,7 @@ impl InteractiveRequest {
             "transaction",
             "read_only",
             "strict",
+            "keep_open",
             "failure",
         ];
         let fields = Fields::from_request(json, &[field_names], UnknownFields::Ignored)?;
@@ -86,6 +89,7 @@ impl InteractiveRequest {
             transaction,
             is_read_only: fields.flag("read_only")?.unwrap_or_default(),
             is_strict: fields.flag("strict")?.unwrap_or_default(),
+            keeps_open: fields.flag("keep_open")?.unwrap_or_default(),
             failure: fields.text("failure")?.map(Into::into),
         })
     }

@@ -4,16 +4,20 @@ import (
 	"context"
 	"database/sql/driver"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"orama/fn"
 )
 
-// How long a transaction waits for that of another goroutine.
+// How long transactions wait for the end of another goroutine's.
 const turnTimeout = 5 * time.Second
 
 // turnEnded wakes one waiting goroutine. The node knows whether a transaction is open, so a spare signal is harmless.
 var turnEnded = make(chan struct{}, 1)
+
+// endedTurns tells the other waiting goroutines that their queue moves.
+var endedTurns atomic.Int64
 
 // runInTurn waits here if the statement begins a second transaction, because a host call blocks all goroutines.
 func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (fn.Table, error) {
@@ -21,6 +25,7 @@ func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (fn.
 		table, isBusy, err := c.host.Run(statement)
 		if !isBusy {
 			if hasTurn && (err != nil || !c.host.InTransaction()) {
+				endedTurns.Add(1)
 				select {
 				case turnEnded <- struct{}{}:
 				default:
@@ -28,12 +33,15 @@ func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (fn.
 			}
 			return table, err
 		}
+		before := endedTurns.Load()
 		select {
 		case <-turnEnded:
 		case <-ctx.Done():
 			return fn.Table{}, ctx.Err()
 		case <-time.After(turnTimeout):
-			return fn.Table{}, err
+			if endedTurns.Load() == before {
+				return fn.Table{}, err
+			}
 		}
 	}
 }
@@ -50,6 +58,7 @@ func (c *connection) BeginTx(ctx context.Context, options driver.TxOptions) (dri
 	if err != nil {
 		return nil, err
 	}
+	c.host.KeepOpen = true
 	return transaction{c}, nil
 }
 
@@ -60,6 +69,7 @@ func (t transaction) Rollback() error { return t.end("ROLLBACK") }
 
 // No error here is driver.ErrBadConn, after which database/sql could repeat a commit.
 func (t transaction) end(statement string) error {
+	t.connection.host.KeepOpen = false
 	_, err := t.connection.run(context.Background(), statement, nil)
 	// The connection returns to the pool, even if the node could not be asked.
 	t.connection.host = fn.Connection{}

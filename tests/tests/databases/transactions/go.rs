@@ -10,7 +10,7 @@ use super::{counter, create_tables, expect_failure};
 
 /// Each function is named after its way to run.
 const WAYS: [(&str, &str); 5] = [
-    ("plain", "reuse: true\ntimeout: 20"),
+    ("plain", "reuse: true\ntimeout: 60"),
     ("socket", "ws_persistent: true"),
     ("workflow", ""),
     ("upload", "stream_request: true"),

@@ -37,11 +37,14 @@ async fn scripts_read_decide_and_write() {
         .iter()
         .any(|it| it.message.contains("left open"));
     assert!(is_logged, "{record:?}");
-    // The reused instance has forgotten it.
     assert_eq!(run(&tenant, "parallel").await, 23);
+    // The second half of a transaction does not commit in the next invocation.
+    run(&tenant, "resume later").await;
+    assert_eq!(run(&tenant, "wake up").await, 23);
 
     for (case, argument, code, words) in [
         ("nested", 0, invalid, "only one at a time"),
+        ("commit inside", 0, invalid, "the code that began it"),
         ("statements", 2001, "TOO_MANY_STATEMENTS", "at most 2000"),
         ("pages", 20, "PAYLOAD_TOO_LARGE", "16 MiB"),
     ] {
@@ -51,7 +54,7 @@ async fn scripts_read_decide_and_write() {
     assert_eq!(counter(&database).await, 23);
     let notes = "SELECT count(*) FROM notes";
     assert_eq!(database.value(notes, Vec::new()).await, 0);
-    for (result, count) in [("too_large", 2.0), ("abandoned", 1.0), ("conflict", 0.0)] {
+    for (result, count) in [("too_large", 2.0), ("abandoned", 2.0), ("conflict", 0.0)] {
         let metric = format!("orama_sql_interactive_total{{result=\"{result}\"}}");
         assert_eq!(node.metric(&metric).await, count, "{result}");
     }

@@ -52,7 +52,7 @@ impl Transaction {
     }
 
     fn run(&mut self, call: &str, sql: &str, args: &[Arg]) -> Result<Done> {
-        let members = format!(r#""transaction":{},"#, self.id);
+        let members = format!(r#""transaction":{},"keep_open":{},"#, self.id, self.is_open);
         statement_result(&send(call, &members, sql, args)?["results"][0])
     }
 
@@ -75,7 +75,7 @@ impl Transaction {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        if self.is_open {
+        if std::mem::take(&mut self.is_open) {
             // If this fails, the end of the invocation rolls it back.
             let _ = self.run("rollback", "ROLLBACK", &[]);
         }
