@@ -236,7 +236,8 @@ mod tests {
         };
         let gauge = IntGauge::new("waiting", "of a test").unwrap();
         let limiter = Arc::new(ConcurrencyLimiter::new(limits, gauge));
-        let (greedy, other) = (name("greedy"), name("other"));
+        let greedy = name("greedy");
+        let other = name("other");
         let held = [(); 3].map(|()| limiter.try_acquire(&greedy));
         assert_eq!(held.iter().flatten().count(), 2);
         let first = limiter.try_acquire(&other).unwrap();

@@ -48,6 +48,12 @@ const nextInvocation = Promise.withResolvers();
 const cases = {
   increment: () => increment(),
   idle: () => increment(() => gate()),
+  // The gate is in the cache, which may not survive the member that the test kills.
+  "until a note": () =>
+    increment(async () => {
+      await cache.add("arrived", 1);
+      while (!(await db.first("SELECT 1 FROM notes").catch(() => null))) await pause(20);
+    }),
   busy: () => increment((tx) => gate(() => tx.query("SELECT 1"))),
   "read only": () =>
     db.transaction(

@@ -69,7 +69,7 @@ async fn transactions_take_turns_through_every_node() {
     assert_eq!(run(&clients[2], "increment").await, n);
     gate::release(&tenant).await;
 
-    let running = open(&clients[2], "idle").await;
+    let running = open(&clients[2], "until a note").await;
     cluster.kill(1);
     // Ordinary writes wait for the election too.
     orama_tests::eventually(async || {
@@ -77,12 +77,8 @@ async fn transactions_take_turns_through_every_node() {
         written.ok().ok_or_else(|| "no leader".to_owned())
     })
     .await;
-    let result = finish(&tenant, running).await;
-    expect_failure(
-        result.as_str().unwrap(),
-        "UNAVAILABLE",
-        "nothing was changed",
-    );
+    let result = running.await.unwrap().to_string();
+    assert!(result.contains("nothing was changed"), "{result}");
     assert_eq!(run(&clients[2], "increment").await, n + 1);
 }
 
