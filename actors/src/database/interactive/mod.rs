@@ -10,7 +10,7 @@ use std::fmt;
 use std::time::Instant;
 
 use orama_cluster::{SqlQuery, TransactionControl, first_word};
-use orama_proto::sql::{MigrationChecks, OpDone, OpKind, Rows, SqlError, SqlOutcome};
+use orama_proto::sql::{MigrationChecks, OpDone, OpKind, SqlError, SqlOutcome};
 use parking_lot::Mutex;
 
 use super::failure::NOTHING_CHANGED;
@@ -220,7 +220,7 @@ impl Call<'_> {
                 Some(open) => open.fail(error),
                 None => error,
             })?;
-            self.done.push(without_change(None));
+            self.done.push(without_change());
         }
         self.run_ordinary(ordinary).await
     }
@@ -241,7 +241,7 @@ impl Call<'_> {
             }
             SqlOutcome::RolledBack { failed, error, .. } => {
                 let count = self.done.len() + failed as usize;
-                self.done.resize(count, without_change(None));
+                self.done.resize(count, without_change());
                 Err(error)
             }
         }
@@ -332,11 +332,11 @@ fn not_active(verb: &str) -> SqlError {
     SqlError::invalid(format!("cannot {verb} - no transaction is active"))
 }
 
-fn without_change(rows: Option<Rows>) -> OpDone {
+fn without_change() -> OpDone {
     OpDone {
         kind: OpKind::Exec,
         rows_affected: 0,
         last_insert_id: 0,
-        rows,
+        rows: None,
     }
 }
