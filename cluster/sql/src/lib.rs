@@ -54,7 +54,7 @@ pub use durable_object_tables::ACTOR_PART_BYTES;
 pub use error_kind::SqlErrorKind;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
-pub use parameters::number_parameters;
+pub use parameters::{Parameters, number_parameters};
 pub use private::PrivateError;
 pub use reader::{Query, query_file};
 pub use restore::{

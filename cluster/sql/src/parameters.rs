@@ -2,6 +2,8 @@
 //!
 //! SQLite does so only for `?2`. It takes `$2`, `:2` and `@2` for names, which it numbers in the order of their first use.
 
+use std::collections::HashSet;
+
 use crate::tokens::{in_name, tokens_and_comments};
 
 /// Rewrites `$2`, `:2` and `@2` as `?2`. A suffix such as PostgreSQL's `::text`, which SQLite would ignore, becomes a
@@ -19,6 +21,36 @@ pub fn number_parameters(sql: &mut String) {
     }
     numbered.push_str(&sql[numbered.len()..]);
     *sql = numbered;
+}
+
+/// The parameters of one statement, after [`number_parameters`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct Parameters {
+    /// How many arguments SQLite expects.
+    pub count: usize,
+    /// Whether each has a number.
+    pub are_numbered: bool,
+}
+
+impl Parameters {
+    pub fn of(sql: &str) -> Self {
+        let mut count = 0_usize;
+        let mut are_numbered = true;
+        let mut names = HashSet::new();
+        let is_parameter = |token: &&str| token.starts_with(['?', '$', ':', '@']);
+        for token in tokens_and_comments(sql).map(|it| it.1).filter(is_parameter) {
+            if let Some(Ok(number)) = token.strip_prefix('?').map(str::parse) {
+                count = count.max(number);
+            } else if token == "?" || names.insert(token) {
+                count = count.saturating_add(1);
+                are_numbered = false;
+            }
+        }
+        Self {
+            count,
+            are_numbered,
+        }
+    }
 }
 
 fn is_numbered(token: &[u8]) -> bool {
@@ -49,6 +81,16 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn the_count_is_that_of_sqlite(
+            columns in prop::collection::vec(r"\?|[?$][1-5]|[:@$][ab]|'\?:a'|1/\*\?\*/", 1..8),
+        ) {
+            let sql = numbered(&format!("SELECT {}", columns.join(",")));
+            let connection = rusqlite::Connection::open_in_memory().unwrap();
+            let expected = connection.prepare(&sql).unwrap().parameter_count();
+            prop_assert_eq!(Parameters::of(&sql).count, expected);
+        }
+
         #[test]
         fn each_parameter_gets_the_argument_of_its_number(
             parameters in prop::collection::vec(("[?$:@]0?", 1..6i64, "( |/\\*\\$1\\*/|--:2\n)?"), 1..8),
