@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::function::FunctionSpec;
 use crate::record::{self, RecordError};
 use crate::{ContentId, FunctionName, SecretName};
 
@@ -16,6 +17,8 @@ const SNAPSHOT_VERSION: u8 = 2;
 const SNAPSHOT_WITH_ENV_VERSION: u8 = 3;
 /// The wire version of a [`Program`] with `ends_at`, which a worker sends only to members of its own release.
 const SNAPSHOT_WITH_END_VERSION: u8 = 4;
+/// The wire version of a [`Program`] with arguments, which need 0.4 on every node.
+const SNAPSHOT_WITH_ARGS_VERSION: u8 = 5;
 
 /// Asks a node to respond once it has applied the metadata up to `index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +51,8 @@ pub struct Program {
     pub env: BTreeMap<String, String>,
     /// The lookup that finds a secret, and so ends the start-up.
     pub ends_at: Option<Lookup>,
+    /// The arguments after its name.
+    pub args: Vec<String>,
 }
 
 /// What a program seeks in its environment, besides its variables.
@@ -65,12 +70,30 @@ impl Program {
             function,
             env,
             ends_at: None,
+            args: Vec::new(),
         }
     }
 
+    /// The program of a function with these settings, with all of its variables.
+    pub fn of(module: ContentId, function: &FunctionName, spec: &FunctionSpec) -> Self {
+        Self {
+            args: spec.options.args.clone(),
+            ..Self::new(module, function.clone(), spec.env_vars.clone())
+        }
+    }
+
+    /// Whether its snapshot holds variables or arguments.
+    pub fn has_settings(&self) -> bool {
+        !self.env.is_empty() || !self.args.is_empty()
+    }
+
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
+        if !self.args.is_empty() {
+            return record::encode(SNAPSHOT_WITH_ARGS_VERSION, self);
+        }
         if self.ends_at.is_some() {
-            return record::encode(SNAPSHOT_WITH_END_VERSION, self);
+            let fields = (self.module, &self.function, &self.env, &self.ends_at);
+            return record::encode(SNAPSHOT_WITH_END_VERSION, &fields);
         }
         record::encode(
             SNAPSHOT_WITH_ENV_VERSION,
@@ -90,7 +113,15 @@ impl Program {
                 Ok(Some(Self::new(module, function, env)))
             }
             Some(&SNAPSHOT_WITH_END_VERSION) => {
-                record::decode(SNAPSHOT_WITH_END_VERSION, bytes).map(Some)
+                let (module, function, env, ends_at) =
+                    record::decode(SNAPSHOT_WITH_END_VERSION, bytes)?;
+                Ok(Some(Self {
+                    ends_at,
+                    ..Self::new(module, function, env)
+                }))
+            }
+            Some(&SNAPSHOT_WITH_ARGS_VERSION) => {
+                record::decode(SNAPSHOT_WITH_ARGS_VERSION, bytes).map(Some)
             }
             _ => Ok(None),
         }

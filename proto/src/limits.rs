@@ -80,6 +80,8 @@ pub const RETRY_BACKOFF_MAX_SECS: u32 = 300;
 pub const ENV_VARS_MAX: usize = 128;
 /// Total bytes of keys and values of a version's environment variables.
 pub const ENV_TOTAL_MAX_BYTES: usize = 64 * KIB;
+/// Total bytes of a version's command-line arguments.
+pub const ARGS_MAX_BYTES: usize = 16 * KIB;
 
 /// Longest log line; the rest is truncated.
 pub const LOG_LINE_MAX_BYTES: usize = 16 * KIB;

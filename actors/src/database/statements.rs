@@ -2,9 +2,11 @@
 
 use std::time::Instant;
 
-use orama_cluster::{QueryResponse, SqlQuery, Written, first_word, sql_statements};
-use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
-use orama_proto::sql::{OpKind, ReadOptions, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome};
+use orama_cluster::{Parameters, QueryResponse, SqlQuery, Written, first_word, sql_statements};
+use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_TRANSACTION_OPS_MAX};
+use orama_proto::sql::{
+    OpKind, ReadOptions, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome, SqlValue,
+};
 
 use super::{Sql, SqlCaller};
 
@@ -26,8 +28,8 @@ enum Access {
 }
 
 impl Access {
-    fn from_query(query: &SqlQuery) -> Self {
-        let word = first_word(&query.sql);
+    fn of(sql: &str) -> Self {
+        let word = first_word(sql);
         let is_one_of = |words: &[&str]| {
             words
                 .iter()
@@ -44,7 +46,7 @@ impl Access {
 }
 
 impl Sql {
-    /// Runs SQL strings atomically. If a string has several statements, the last statement takes the arguments and
+    /// Runs SQL strings atomically. If a string has several statements, they share its arguments, and the last
     /// provides the result.
     pub(super) async fn run_statements(
         &self,
@@ -71,7 +73,7 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> ReadOrWrite {
-        let access = statements.iter().map(Access::from_query).max();
+        let access = statements.iter().map(|it| Access::of(&it.sql)).max();
         if access != Some(Access::Write) {
             let queries = match access {
                 Some(Access::Unknown) => statements.clone(),
@@ -133,13 +135,12 @@ pub(super) fn split(texts: Vec<SqlQuery>) -> Result<(Vec<SqlQuery>, Vec<usize>),
         // A text without any statement stays as it is, and SQLite's connection rejects it.
         if text.sql.contains(';') && sql_statements(&text.sql).next().is_some() {
             let spans = sql_statements(&text.sql).take(SQL_TRANSACTION_OPS_MAX + 1);
+            let first = statements.len();
             statements.extend(spans.map(|span| SqlQuery {
                 sql: span.sql.to_owned(),
                 args: Vec::new(),
             }));
-            if let Some(last) = statements.last_mut() {
-                last.args = std::mem::take(&mut text.args);
-            }
+            share_arguments(&mut statements[first..], std::mem::take(&mut text.args));
         } else {
             statements.push(text);
         }
@@ -150,6 +151,42 @@ pub(super) fn split(texts: Vec<SqlQuery>) -> Result<(Vec<SqlQuery>, Vec<usize>),
         ends.push(statements.len());
     }
     Ok((statements, ends))
+}
+
+/// Gives each statement the next arguments, as many as it has parameters. If all parameters have numbers, those may
+/// instead count through the whole text. Arguments that fit neither rule go to the last statement, for its error.
+fn share_arguments(statements: &mut [SqlQuery], mut args: Vec<SqlValue>) {
+    if statements.len() > 1 && !args.is_empty() {
+        let parameters = Vec::from_iter(statements.iter().map(|it| Parameters::of(&it.sql)));
+        let counts = parameters.iter().map(|it| it.count);
+        if counts.clone().fold(0, usize::saturating_add) == args.len() {
+            for (statement, count) in statements.iter_mut().zip(counts).rev() {
+                statement.args = args.split_off(args.len() - count);
+            }
+            return;
+        }
+        if parameters.iter().all(|it| it.are_numbered) && counts.clone().max() == Some(args.len()) {
+            let copies = counts.clone().map(|count| &args[..count]);
+            let add = |bytes: usize, argument: &SqlValue| {
+                Some(bytes + argument.log_bytes()).filter(|it| *it <= SQL_BODY_MAX_BYTES)
+            };
+            if copies.flatten().try_fold(0, add).is_some() {
+                for (statement, count) in statements.iter_mut().zip(counts) {
+                    statement.args = args[..count].to_vec();
+                }
+                return;
+            }
+        }
+    }
+    if let Some(last) = statements.last_mut() {
+        last.args = args;
+    }
+}
+
+/// Whether no statement of the texts can write.
+pub(super) fn only_read(texts: &[SqlQuery]) -> bool {
+    let mut statements = texts.iter().flat_map(|text| sql_statements(&text.sql));
+    statements.all(|statement| Access::of(statement.sql) == Access::Read)
 }
 
 /// Combines the results of each text's statements into one.

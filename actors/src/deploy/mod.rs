@@ -12,6 +12,7 @@ mod prepare;
 mod publish;
 mod site;
 mod snapshots;
+mod start_check;
 mod triggers;
 mod versions;
 mod warm_worker;

@@ -48,8 +48,7 @@ pub(super) struct Preparation {
 
 impl Preparation {
     pub(super) fn new(module: ContentId, function: &FunctionName, spec: &FunctionSpec) -> Self {
-        let snapshot = wants_snapshot(spec)
-            .then(|| Program::new(module, function.clone(), spec.env_vars.clone()));
+        let snapshot = wants_snapshot(spec).then(|| Program::of(module, function, spec));
         Self { module, snapshot }
     }
 

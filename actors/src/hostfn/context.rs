@@ -25,7 +25,7 @@ pub(crate) const FAMILY: &[Import<()>] = &[
     // A value from `env` in `function.yaml`.
     import!([no_effect, last_error: go rust js] bytes get_env(name: Slice) = env),
     // The microseconds until the timeout, or until the longest time that a long request may last.
-    import!([no_effect, never] get_time_left() -> i64 = time_left),
+    import!([no_effect, never: go] get_time_left() -> i64 = time_left),
 ];
 
 fn time_left(caller: &mut Caller<'_, Guest>) -> i64 {
@@ -79,6 +79,7 @@ async fn request_id(mut caller: Caller<'_, Guest>) -> HostResult {
 /// The HTTP request that started the function, as JSON; nothing for a message, a schedule or another function.
 async fn http_request(mut caller: Caller<'_, Guest>) -> HostResult {
     let guest = caller.data_mut();
+    guest.reach_request()?;
     guest.event_guard.asked_for_request(guest.kind);
     let http = caller.data().http_request.as_ref();
     match http.and_then(|http| http.request.clone()) {

@@ -35,6 +35,7 @@ enum Line {
 }
 
 fn stdout(caller: &mut Caller<'_, Guest>) {
+    caller.data_mut().is_starting_server = false;
     caller.data_mut().send_stdout_to_log();
 }
 

@@ -35,6 +35,8 @@ fn check_event(caller: &mut Caller<'_, Guest>) -> HostResult<()> {
 fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
     let guest = caller.data_mut();
     guest.event_guard.asked_for_trigger();
+    // A web server may handle other triggers before `web.Serve`.
+    guest.is_starting_server &= guest.kind.has_client_input(guest.trigger, guest.lineage);
     match guest.trigger {
         // An outsider's asynchronous invocation must not pass for a function's.
         Trigger::Function

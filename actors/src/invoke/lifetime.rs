@@ -1,8 +1,9 @@
-//! Host functions with which a guest outlives its response and its client (`compatibility: workers`), or its
+//! Host functions with which a guest outlives its response, its client (`compatibility: workers`), or its
 //! invocation (`reuse: true`).
 
 use std::sync::Arc;
 
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use crate::runtime::guest::{Guest, Stdout};
@@ -16,6 +17,9 @@ pub(crate) const FAMILY: &[Import] = &[
     // With 1, sends the response or stdout now, and later failures are only logged. With 0, aborts a streaming
     // response. Needs [`compatibility: workers`](#http-responses).
     import!([no_effect, never: js] finish_response(is_complete: u32) = finish),
+    // Makes the response or the stdout of a [command](#command) final, and sends it to an HTTP client now. Later output
+    // and failures are only logged.
+    import!([no_effect, never: go] send_response() = send).since(Release::V0_4),
     // The descriptor of an operation that ends when the client disconnects, or 0 if there is no client. Needs
     // [`compatibility: workers`](#http-responses).
     import!([ticket, in_result: js] http_disconnect_start() -> u32 = disconnect),
@@ -36,36 +40,63 @@ fn client(guest: &Guest) -> Option<Arc<HttpExchange>> {
     (http.streams() && guest.is_workers()).then(|| Arc::clone(http))
 }
 
-/// Makes the response final and sends it, so that nothing that the guest does afterwards can fail it. With 0, aborts
-/// a streaming response instead.
+/// With 0, aborts a streaming response in place of sending it.
 fn finish(caller: &mut Caller<'_, Guest>, is_complete: u32) {
     let guest = caller.data_mut();
+    if !guest.is_workers() || !can_respond(guest) {
+        return;
+    }
     let client = client(guest);
-    let is_complete = is_complete != 0;
-    let can_finish = guest.is_workers() && !guest.has_responded;
-    // Reactors cannot finish early, because their result is only known when they return.
-    let (true, Stdout::Result(output)) = (can_finish, &mut guest.stdout) else {
+    if is_complete != 0 {
+        respond(guest, client);
+    } else if let Some(client) = client.filter(|client| client.has_begun()) {
+        client.end(false);
+    }
+}
+
+fn send(caller: &mut Caller<'_, Guest>) -> wasmtime::Result<()> {
+    let guest = caller.data_mut();
+    guest.check_event_guard()?;
+    let is_final = guest.http.is_some() || can_respond(guest);
+    if is_final && !guest.has_responded && !guest.kind.is_in_object() {
+        let client = guest.client.clone();
+        respond(guest, client.filter(|it| it.takes_early_response()));
+        if let Stdout::Result(output) = &mut guest.stdout {
+            guest.final_output = Some(std::mem::take(output));
+            guest.send_stdout_to_log();
+        }
+    }
+    Ok(())
+}
+
+/// A reactor cannot, because its result is only known when it returns.
+fn can_respond(guest: &Guest) -> bool {
+    !guest.has_responded && matches!(guest.stdout, Stdout::Result(_))
+}
+
+/// Makes the response final and sends it, so that nothing that the guest does afterwards can fail it.
+fn respond(guest: &mut Guest, client: Option<Arc<HttpExchange>>) {
+    guest.has_responded = true;
+    let Some(client) = client else {
         return;
     };
-    guest.has_responded = is_complete;
-    match client {
-        Some(client) if client.has_begun() => client.end(is_complete),
-        Some(client) if is_complete => {
-            let (head, body) = match &mut guest.http {
-                Some(response) => {
-                    response.sent += response.body.len() as u64;
-                    (Some(response.head.clone()), &mut response.body)
-                }
-                None => (None, &mut output.bytes),
-            };
-            client.push(ResponsePart::Whole {
-                head,
-                body: guest.account.hand_over(std::mem::take(body)),
-                duration_ms: u64::try_from(guest.started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            });
-        }
-        _ => {}
+    if client.has_begun() {
+        return client.end(true);
     }
+    let (head, body) = match (&mut guest.http, &mut guest.stdout) {
+        (Some(response), _) => {
+            response.sent += response.body.len() as u64;
+            let body = std::mem::take(&mut response.body);
+            (Some(response.head.clone()), body)
+        }
+        (None, Stdout::Result(output)) => (None, std::mem::take(&mut output.bytes)),
+        (None, Stdout::Log(_)) => (None, Vec::new()),
+    };
+    client.push(ResponsePart::Whole {
+        head,
+        body: guest.account.hand_over(body),
+        duration_ms: u64::try_from(guest.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+    });
 }
 
 /// An operation without frames that ends when the client disconnects. Returns 0 if there is no such client.

@@ -25,6 +25,8 @@ use crate::runtime::{HttpExchange, ResponsePart, Stop, slices};
 const HEADERS_MAX_BYTES: usize = 64 * KIB;
 /// A streaming body is copied from the guest's memory in chunks of this size.
 const CHUNK_BYTES: u32 = 32 * KIB as u32;
+/// The header of a response whose `Content-Length` its function has checked. No node sends it on.
+const KEEP_LENGTH: &str = "proxy-keep-length";
 const NOT_IN_MEMORY: &str = "the body is not within the function's memory";
 const CALLER_LEFT: &str = "the caller has disconnected";
 
@@ -42,10 +44,12 @@ pub fn declared_length(head: &HttpHead) -> Option<u64> {
     length?.1.trim().parse().ok()
 }
 
-/// The length that a Wrangler project's streaming response must have. A length of 0 is not kept, because actix never
-/// polls such a body, which the function would see as a disconnect.
-pub fn stream_length(head: &HttpHead) -> Option<u64> {
-    declared_length(head).filter(|length| *length > 0)
+/// The length that a streaming response must have, if its function `keeps_length` or its head says so. A length of 0 is
+/// not kept, because actix never polls such a body, which the function would see as a disconnect.
+pub fn stream_length(head: &HttpHead, keeps_length: bool) -> Option<u64> {
+    let mut names = head.headers.iter().map(|(name, _)| name);
+    let is_kept = keeps_length || names.any(|name| name.eq_ignore_ascii_case(KEEP_LENGTH));
+    declared_length(head).filter(|length| is_kept && *length > 0)
 }
 
 /// One value, or several for a header that comes more than once. So the headers that `http_fetch` returns can
@@ -68,6 +72,7 @@ fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice)
         Ok(response) => {
             caller.data().check_body_fits();
             keep_prints_private(caller.data_mut(), &response);
+            caller.data_mut().is_starting_server = false;
             caller.data_mut().http = Some(response);
             1
         }

@@ -197,9 +197,7 @@ impl Egress {
         resolved: Vec<IpAddr>,
     ) -> Result<Vec<IpAddr>, BlockedAddress> {
         let normalized = normalize_name(name);
-        let matches_name =
-            |rule: &AllowRule| matches!(rule, AllowRule::Host(host) if *host == normalized);
-        if self.allowlist.iter().any(matches_name) {
+        if self.has_rule_for(name) {
             return Ok(resolved);
         }
         if let Some(reason) = well_known(&normalized).and_then(|address| self.reason(address)) {
@@ -216,6 +214,12 @@ impl Egress {
             Some(reason) if allowed.is_empty() => Err(blocked_address(name, reason)),
             _ => Ok(allowed),
         }
+    }
+
+    /// Whether the operator has opened this host by its name.
+    pub(super) fn has_rule_for(&self, name: &str) -> bool {
+        self.allowlist
+            .contains(&AllowRule::Host(normalize_name(name)))
     }
 
     /// Why the client may not connect to an address.

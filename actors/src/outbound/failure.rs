@@ -1,6 +1,7 @@
 //! Errors of outbound requests, with messages for the function's author.
 
 use std::error::Error;
+use std::io::ErrorKind;
 
 use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX};
@@ -57,6 +58,9 @@ pub enum Problem {
     /// The node has no HTTP client.
     #[error("this node cannot send requests; its log says why")]
     NotSetUp,
+    /// A socket could not connect.
+    #[error("{0}")]
+    Connect(String, ErrorKind),
     /// The network failed, or the response was not valid HTTP.
     #[error("{0}")]
     Failed(String),
@@ -71,7 +75,7 @@ impl Problem {
             Self::Redirects => "too_many_redirects",
             Self::Busy | Self::Timeout | Self::TimeIsShort(_) | Self::Stalled => "timeout",
             Self::TooLarge => "response_too_large",
-            Self::NotSetUp | Self::Failed(_) => "failed",
+            Self::NotSetUp | Self::Connect(..) | Self::Failed(_) => "failed",
         }
     }
 }
@@ -132,7 +136,9 @@ impl From<&Failure> for HostError {
             }
             Problem::TooLarge => (HostErrorCode::PayloadTooLarge, true),
             // Even a failure to connect may follow a redirect, whose server has handled the request.
-            Problem::Redirects | Problem::Failed(_) => (HostErrorCode::Unavailable, true),
+            Problem::Redirects | Problem::Connect(..) | Problem::Failed(_) => {
+                (HostErrorCode::Unavailable, true)
+            }
         };
         Self {
             code,

@@ -9,13 +9,14 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, KIB};
+use orama_proto::topology::Release;
 use orama_proto::traceparent::TraceParent;
 use reqwest::header::HeaderMap;
 use serde::Serialize;
 use tokio::time::Instant;
 use wasmtime::Caller;
 
-use super::streaming::fetch_start;
+use super::streaming::{fetch_exact_start, fetch_start};
 use super::websocket::{websocket_send, websocket_start};
 use super::{Outbound, Request, Response};
 use crate::hostfn::bytes::{return_bytes, text, try_return_bytes};
@@ -37,6 +38,9 @@ pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
     import!([waits, in_result: go rust] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
     // Starts a [streaming request](#streaming-requests-and-websockets), and returns its descriptor.
     import!([ticket, in_result: rust js] async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
+    // Like `fetch_start`, but [sends the request as it is written](#streaming-requests-and-websockets).
+    import!([ticket, in_result] async fetch_exact_start(request: Slice, body: Slice) -> u32 = fetch_exact_start(outbound))
+        .since(Release::V0_4),
     // Opens a [WebSocket to a server](#streaming-requests-and-websockets), and returns its descriptor.
     import!([ticket, in_result: js] async websocket_start(request: Slice) -> u32 = websocket_start(outbound)),
     // Queues a message of up to 1 MiB on a WebSocket of `websocket_start`. 1 on success.

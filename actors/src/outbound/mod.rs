@@ -1,6 +1,7 @@
 //! Outbound HTTP requests and TCP sockets on behalf of functions. See OVERVIEW.md.
 
 mod egress;
+mod exact;
 mod failure;
 mod gzip;
 mod headers;
@@ -15,6 +16,7 @@ mod resolver;
 mod slots;
 mod streaming;
 pub(crate) mod tcp;
+pub(crate) mod tcp_stream;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upload;
@@ -24,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::BodyExt;
 use orama_proto::Namespace;
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX};
 use prometheus::Registry;
@@ -81,6 +84,8 @@ enum Mode {
     Buffered,
     /// As a stream with backpressure and no timeout.
     Stream { follows_redirects: bool },
+    /// As a stream, for a request of `exact.rs`. Nothing is decompressed, and no redirect is followed.
+    Exact,
     /// As a stream that is upgraded to a WebSocket.
     WebSocket,
 }
@@ -90,7 +95,7 @@ impl Mode {
         match self {
             Self::Buffered => true,
             Self::Stream { follows_redirects } => follows_redirects,
-            Self::WebSocket => false,
+            Self::Exact | Self::WebSocket => false,
         }
     }
 }
@@ -102,32 +107,59 @@ struct OpenResponse {
     host: String,
     redirected: bool,
     gunzip: Option<Box<Gunzip>>,
+    /// Taken from `response` by [`Self::keep_trailers`].
+    body: Option<reqwest::Body>,
+    trailers: Option<HeaderMap>,
     slot: Permit,
 }
 
 impl OpenResponse {
-    /// The next part of the body.
-    async fn chunk(&mut self) -> Result<Option<Bytes>, Failure> {
+    /// Makes reading the body also read its trailers. Of the head, only the status remains.
+    fn keep_trailers(&mut self) {
+        let mut rest = hyper::Response::new(Bytes::new());
+        *rest.status_mut() = self.response.status();
+        self.body = Some(std::mem::replace(&mut self.response, rest.into()).into());
+    }
+
+    /// The next part of the body, before it is decompressed.
+    async fn receive(&mut self) -> Result<Option<Bytes>, Failure> {
         let status = self.response.status().as_u16();
-        let host = &self.host;
-        let cut_off = |error| Failure::from_reqwest(status, host, &error);
-        let Some(gunzip) = &mut self.gunzip else {
+        let cut_off = |error| Failure::from_reqwest(status, &self.host, &error);
+        let Some(body) = &mut self.body else {
             return self.response.chunk().await.map_err(cut_off);
         };
-        let invalid = |error| {
-            let text =
-                format!("the response from {host} was cut off, or is not valid gzip: {error}");
-            Failure::new(status, Problem::Failed(text))
-        };
-        loop {
-            if let Some(output) = gunzip.next().map_err(invalid)? {
-                return Ok(Some(output));
-            }
-            match self.response.chunk().await.map_err(cut_off)? {
-                Some(input) => gunzip.push(input),
-                None => return gunzip.finish().map(|()| None).map_err(invalid),
+        while let Some(frame) = body.frame().await.transpose().map_err(cut_off)? {
+            match frame.into_data() {
+                Ok(data) => return Ok(Some(data)),
+                Err(frame) => self.trailers = frame.into_trailers().ok(),
             }
         }
+        Ok(None)
+    }
+
+    /// The next part of the body.
+    async fn chunk(&mut self) -> Result<Option<Bytes>, Failure> {
+        let output = loop {
+            let Some(gunzip) = &mut self.gunzip else {
+                return self.receive().await;
+            };
+            if let Some(output) = gunzip.next().transpose() {
+                break output.map(Some);
+            }
+            match (self.receive().await?, &mut self.gunzip) {
+                (Some(input), Some(gunzip)) => gunzip.push(input),
+                (_, gunzip) => {
+                    let finished = gunzip.as_mut().map_or(Ok(()), |it| it.finish());
+                    break finished.map(|()| None);
+                }
+            }
+        };
+        output.map_err(|error| {
+            let host = &self.host;
+            let text =
+                format!("the response from {host} was cut off, or is not valid gzip: {error}");
+            Failure::new(self.response.status().as_u16(), Problem::Failed(text))
+        })
     }
 }
 
@@ -237,8 +269,11 @@ impl Outbound {
         mode: Mode,
         deadline: Instant,
     ) -> Result<OpenResponse, Failure> {
-        let method = method(&request.method)?;
-        let url = url(&request.url)?;
+        let method = method(&request.method, mode)?;
+        let url = match mode {
+            Mode::Exact => exact::url(&request.url)?,
+            _ => url(&request.url)?,
+        };
         let mut headers = headers::parse(&request.headers)?;
         headers.insert(FUNCTION_HEADER, HeaderValue::from_static("1"));
         // Request only gzip by default. Brotli is supported, but its decoder may need 16 MiB per response.
@@ -248,9 +283,12 @@ impl Outbound {
         } else {
             "gzip"
         };
-        headers
-            .entry(ACCEPT_ENCODING)
-            .or_insert(HeaderValue::from_static(encoding));
+        if mode == Mode::Exact {
+            exact::add_host(&mut headers, &request.headers, &url, &self.egress)?;
+        } else {
+            let encoding = HeaderValue::from_static(encoding);
+            headers.entry(ACCEPT_ENCODING).or_insert(encoding);
+        }
         if mode == Mode::WebSocket {
             headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
             headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
@@ -275,7 +313,7 @@ impl Outbound {
         let slot = acquire_slot(limit, namespace, start_by).await?;
 
         let connection = connection(mode, &host, input.as_ref());
-        let client = self.pools.client(namespace, &url, connection).await?;
+        let client = self.pools.client(namespace, &url, connection, mode).await?;
         let mut builder = client.request(method, url).headers(headers);
         let watcher = input.as_ref().map(Input::watcher);
         if let Some(input) = input {
@@ -298,8 +336,16 @@ impl Outbound {
             host,
             redirected,
             gunzip: None,
+            body: None,
+            trailers: None,
             slot,
         })
+    }
+
+    /// Waits for a slot of a function's request.
+    async fn request_slot(&self, namespace: &Namespace) -> Result<Permit, Failure> {
+        let deadline = Instant::now() + self.timeout;
+        acquire_slot(&self.slots.requests, namespace, deadline).await
     }
 
     /// Checks what the resolver of a connection cannot check.
@@ -331,7 +377,7 @@ impl Outbound {
                 let connection = connection(mode, &host, None);
                 client = self
                     .pools
-                    .client(namespace, request.url(), connection)
+                    .client(namespace, request.url(), connection, mode)
                     .await?;
             }
             if self.egress.proxy_for(request.url()).is_some() {
@@ -419,9 +465,10 @@ fn connection(mode: Mode, host: &str, input: Option<&Input>) -> Connection {
     }
 }
 
-fn method(text: &str) -> Result<Method, Failure> {
+fn method(text: &str, mode: Mode) -> Result<Method, Failure> {
     let method = match text {
         "" => Ok(Method::GET),
+        text if mode == Mode::Exact => Method::from_bytes(text.as_bytes()),
         text => Method::from_bytes(text.to_ascii_uppercase().as_bytes()),
     };
     match method {

@@ -17,7 +17,7 @@ use rustls_platform_verifier::ConfigVerifierExt;
 use tokio::sync::OnceCell;
 
 use super::resolver::{Lookup, Resolver};
-use super::{CONNECT_TIMEOUT, Egress, Failure, Problem};
+use super::{CONNECT_TIMEOUT, Egress, Failure, Mode, Problem};
 
 /// How long an unused connection is kept for the next request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -41,6 +41,7 @@ struct Key {
     creation: Option<Timestamp>,
     origin: String,
     connection: Connection,
+    is_exact: bool,
 }
 
 pub(super) struct Pools {
@@ -81,17 +82,19 @@ impl Pools {
         namespace: &Namespace,
         url: &Url,
         connection: Connection,
+        mode: Mode,
     ) -> Result<Client, Failure> {
         let key = Key {
             namespace: namespace.clone(),
             creation: namespace.binding(),
             origin: url.origin().ascii_serialization(),
             connection,
+            is_exact: mode == Mode::Exact,
         };
         if let Some(client) = self.clients.lock().get(&key) {
             return Ok(client.clone());
         }
-        let client = self.build(self.tls().await?, url, connection)?;
+        let client = self.build(self.tls().await?, url, &key)?;
         let mut clients = self.clients.lock();
         if let Some(earlier) = clients.get(&key) {
             return Ok(earlier.clone());
@@ -101,12 +104,8 @@ impl Pools {
         Ok(client)
     }
 
-    fn build(
-        &self,
-        mut tls: ClientConfig,
-        url: &Url,
-        connection: Connection,
-    ) -> Result<Client, Failure> {
+    fn build(&self, mut tls: ClientConfig, url: &Url, key: &Key) -> Result<Client, Failure> {
+        let connection = key.connection;
         tls.alpn_protocols = match connection {
             Connection::Any => vec!["h2".into(), "http/1.1".into()],
             Connection::Http1 | Connection::NewHttp1 => vec!["http/1.1".into()],
@@ -123,9 +122,13 @@ impl Pools {
             // If the node closed first, each request would keep one of its ports in TIME_WAIT.
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        let builder = Client::builder()
+        let builder = if key.is_exact {
+            Client::builder().no_brotli().http1_title_case_headers()
+        } else {
+            Client::builder().user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
+        };
+        let builder = builder
             .default_headers(headers)
-            .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
             .tls_backend_preconfigured(tls)
             // Proxy settings in the node's environment are not meant for tenants.
             .no_proxy()
@@ -204,7 +207,7 @@ mod tests {
             let namespace = format!("tenant-{i}").parse().unwrap();
             client
                 .pools
-                .client(&namespace, &url, Connection::Any)
+                .client(&namespace, &url, Connection::Any, Mode::Buffered)
                 .await
                 .unwrap();
         }

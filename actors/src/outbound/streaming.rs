@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
+use hyper::ext::ReasonPhrase;
 use orama_proto::Namespace;
 use orama_proto::limits::FETCH_BODY_MAX_BYTES;
 use reqwest::header::LOCATION;
@@ -23,7 +24,7 @@ use super::{Failure, Mode, OpenResponse, Outbound, Request, within};
 use crate::hostfn::bytes::{bytes, text};
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::call_deadline::CallDeadline;
-use crate::runtime::frames::{CHUNK, HEAD};
+use crate::runtime::frames::{CHUNK, HEAD, TRAILERS};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
@@ -53,6 +54,9 @@ struct RequestHead {
     stream: bool,
     /// The length of the whole streamed body.
     length: Option<u64>,
+    /// Whether the gzip response to an exact request is decompressed.
+    #[serde(default)]
+    decompress: bool,
 }
 
 #[derive(Deserialize, Default, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +75,8 @@ struct ResponseHead<'a> {
     status_text: &'a str,
     url: &'a str,
     redirected: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    decompressed: bool,
     headers: BTreeMap<String, Vec<Cow<'a, str>>>,
 }
 
@@ -78,6 +84,8 @@ struct ResponseHead<'a> {
 pub(super) struct Pending {
     pub(super) request: Request,
     redirect: Redirect,
+    is_exact: bool,
+    decompresses: bool,
     is_streamed: bool,
     length: Option<u64>,
     pub(super) namespace: Namespace,
@@ -141,6 +149,8 @@ impl Pending {
             is_from_object: caller.data().kind.is_in_object(),
             call_deadline: CallDeadline::of(caller.data_mut()),
             redirect: head.redirect,
+            is_exact: false,
+            decompresses: head.decompress,
             is_streamed: head.stream,
             length: head.length,
             request,
@@ -189,12 +199,29 @@ pub(super) async fn fetch_start(
     body: Slice,
 ) -> HostResult<u32> {
     let pending = Pending::read(&mut caller, head, body);
-    let guest = caller.data_mut();
+    Ok(start(caller.data_mut(), outbound, pending))
+}
+
+pub(super) async fn fetch_exact_start(
+    mut caller: Caller<'_, Guest>,
+    outbound: Arc<Outbound>,
+    head: Slice,
+    body: Slice,
+) -> HostResult<u32> {
+    let pending = Pending::read(&mut caller, head, body).map(|pending| Pending {
+        redirect: Redirect::Manual,
+        is_exact: true,
+        ..pending
+    });
+    Ok(start(caller.data_mut(), outbound, pending))
+}
+
+fn start(guest: &mut Guest, outbound: Arc<Outbound>, pending: Result<Pending, Failed>) -> u32 {
     let kind = WaitKind::Fetch;
     if pending.is_ok() {
         guest.waits.count_call(kind);
     }
-    Ok(match pending {
+    match pending {
         Ok(mut pending) if pending.is_streamed => {
             let first = std::mem::take(&mut pending.request.body);
             operations::start_with_input_as(guest, kind, first, pending.length, |frames, input| {
@@ -205,7 +232,7 @@ pub(super) async fn fetch_start(
             operations::start_as(guest, kind, |frames| fetch(outbound, pending, None, frames))
         }
         Err(failed) => operations::fail(guest, failed),
-    })
+    }
 }
 
 async fn fetch(
@@ -223,14 +250,15 @@ async fn fetch(
     let namespace = pending.namespace.clone();
     let is_from_object = pending.is_from_object;
     let call_deadline = pending.call_deadline.clone();
-    let keeps_gzip = pending
-        .request
-        .headers
-        .iter()
-        .any(|(name, _)| name == KEEP_GZIP);
+    let mut names = pending.request.headers.iter().map(|(name, _)| name);
+    let keeps_gzip = pending.is_exact && !pending.decompresses || names.any(|it| it == KEEP_GZIP);
     let is_head_request = pending.request.method.eq_ignore_ascii_case("HEAD");
-    let mode = Mode::Stream {
-        follows_redirects: redirect == Redirect::Follow,
+    let mode = if pending.is_exact {
+        Mode::Exact
+    } else {
+        Mode::Stream {
+            follows_redirects: redirect == Redirect::Follow,
+        }
     };
     let (mut open_response, mut running) = pending.send(&outbound, &frames, input, mode).await?;
     let status = open_response.response.status().as_u16();
@@ -249,13 +277,17 @@ async fn fetch(
             "the response is a redirect ({status}), but a streamed body cannot be sent again"
         )));
     }
-    if !keeps_gzip {
+    let has_body = !is_head_request && !matches!(status, 204 | 304);
+    if !keeps_gzip && (has_body || mode != Mode::Exact) {
         open_response.gunzip = Gunzip::for_response(&mut open_response.response);
     }
     frames.send(HEAD, head(&open_response)).await?;
     // Do not read a body: these responses have none, even if they carry `Content-Encoding`.
-    if is_head_request || matches!(status, 204 | 304) {
+    if !has_body {
         return Ok(());
+    }
+    if mode == Mode::Exact {
+        open_response.keep_trailers();
     }
     let mut reader = BodyReader::new(&outbound.slots, &namespace);
     loop {
@@ -268,8 +300,12 @@ async fn fetch(
                 sent = frames.send(CHUNK, chunk) => sent?,
                 failed = until_slot_needed(&outbound, &namespace), if is_from_object => return Err(failed),
             },
-            None => return Ok(()),
+            None => break,
         }
+    }
+    match &open_response.trailers {
+        Some(trailers) => frames.send(TRAILERS, json(&lists(trailers))).await,
+        None => Ok(()),
     }
 }
 
@@ -283,9 +319,12 @@ async fn until_slot_needed(outbound: &Outbound, namespace: &Namespace) -> Failed
 
 pub(super) fn head(open_response: &OpenResponse) -> Vec<u8> {
     let status = open_response.response.status();
+    let reason = open_response.response.extensions().get::<ReasonPhrase>();
+    let reason = reason.and_then(|reason| str::from_utf8(reason.as_bytes()).ok());
     json(&ResponseHead {
         status: status.as_u16(),
-        status_text: status.canonical_reason().unwrap_or_default(),
+        status_text: reason.or(status.canonical_reason()).unwrap_or_default(),
+        decompressed: open_response.gunzip.is_some(),
         url: open_response.response.url().as_str(),
         redirected: open_response.redirected,
         headers: lists(open_response.response.headers()),

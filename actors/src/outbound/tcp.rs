@@ -3,8 +3,9 @@
 
 use std::collections::HashMap;
 use std::error::Error;
-use std::io::ErrorKind::UnexpectedEof;
-use std::net::SocketAddr;
+use std::io;
+use std::io::ErrorKind::{TimedOut, UnexpectedEof};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,11 +16,12 @@ use orama_proto::limits::KIB;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use wasmtime::Caller;
 
 use super::host::NOT_IN_CALL;
+use super::metrics::Running;
 use super::ports::{PortPolicy, TcpPorts};
 use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, members, within};
 use crate::hostfn::bytes::{bytes, text};
@@ -38,13 +40,13 @@ const SHUTDOWN: u8 = 4;
 const START_TLS: u8 = 5;
 const CHUNK_MAX_BYTES: usize = 64 * KIB;
 /// A chunk that is read, one that is written, one that is queued, and the buffers of TLS.
-const SOCKET_BYTES: usize = 5 * CHUNK_MAX_BYTES;
+pub(super) const SOCKET_BYTES: usize = 5 * CHUNK_MAX_BYTES;
 
 pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
     // Opens a [TCP socket](../guides/outbound-http.md#tcp-sockets) to `HOST:PORT` as an [operation](#operations). Frame 1 means connected.
-    import!([ticket, in_result: js] async tcp_start(address: Slice) -> u32 = start(tcp)),
+    import!([ticket, in_result: rust js] async tcp_start(address: Slice) -> u32 = start(tcp)),
     // Queues a command, which a frame of its kind acknowledges: 2 reads, 3 writes up to 64 KiB, 4 ends writing, 5 starts TLS with a server name. One read and one other command may be pending. 1 on success.
-    import!([ticket, last_error: js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send),
+    import!([ticket, last_error: rust js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send),
 ];
 
 /// A command other than a read: its kind, its data, and its ticket for the output gate.
@@ -57,7 +59,7 @@ type AnyResult<T> = Result<T, Box<dyn Error>>;
 
 /// The TCP client of a node.
 pub struct Tcp {
-    outbound: Arc<Outbound>,
+    pub(super) outbound: Arc<Outbound>,
     ports: Arc<PortPolicy>,
 }
 
@@ -69,31 +71,59 @@ impl Tcp {
         }
     }
 
-    async fn dial(&self, tenant: &Namespace, to: &str) -> Result<(TcpStream, Permit), Failure> {
+    /// Connects, and returns what counts the connection while it lasts. `is_named` says whether the operator has opened
+    /// an address by a name.
+    pub(super) async fn open(
+        &self,
+        frames: &Frames,
+        tenant: &Namespace,
+        to: &str,
+        deadline: &CallDeadline,
+        is_named: impl Fn(IpAddr) -> bool,
+    ) -> Result<(TcpStream, (Permit, Running<'_>)), Failure> {
+        let _slot = frames.slot().await;
+        let mut running = self.outbound.metrics.begin();
+        let dialled = within(deadline, self.dial(tenant, to, is_named)).await;
+        running.record(&dialled);
+        let (stream, mut slot) = dialled?;
+        self.outbound.slots.make_lasting(tenant, &mut slot);
+        Ok((stream, (slot, running)))
+    }
+
+    async fn dial(
+        &self,
+        tenant: &Namespace,
+        to: &str,
+        is_named: impl Fn(IpAddr) -> bool,
+    ) -> Result<(TcpStream, Permit), Failure> {
         let outbound = &self.outbound;
         let url = super::url(&format!("http://{to}"))?;
         let host = members::host(&url);
         let port = url.port().unwrap_or(80);
         self.ports.check(port).await?;
-        let deadline = Instant::now() + outbound.timeout;
-        let slot = super::acquire_slot(&outbound.slots.requests, tenant, deadline).await?;
+        let slot = outbound.request_slot(tenant).await?;
         let resolved = members::resolve_host(outbound.lookup, host).await;
         if let Some(proxy) = &outbound.egress.proxy {
             proxy
                 .reject_own_address(outbound.lookup, &url, &resolved)
                 .await?;
         }
-        let mut cause = "its name cannot be resolved".to_owned();
-        for address in outbound.egress.allowed_addresses(host, resolved)? {
+        let allowed = if host.parse().is_ok_and(is_named) {
+            resolved
+        } else {
+            outbound.egress.allowed_addresses(host, resolved)?
+        };
+        let mut cause = io::Error::other("its name cannot be resolved");
+        for address in allowed {
             let connecting = TcpStream::connect(SocketAddr::new(address, port));
             cause = match timeout(CONNECT_TIMEOUT, connecting).await {
                 Ok(Ok(stream)) => return Ok((stream, slot)),
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "timed out".into(),
+                Ok(Err(error)) => error,
+                Err(_) => TimedOut.into(),
             };
         }
-        let problem = Problem::Failed(format!("cannot connect to {host}:{port}: {cause}"));
-        Err(Failure::new(0, problem))
+        let text = format!("cannot connect to {host}:{port}: {cause}");
+        Err(Failure::new(0, Problem::Connect(text, cause.kind())))
     }
 
     /// Runs until the connection fails, or the guest closes the descriptor.
@@ -162,13 +192,9 @@ async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> 
     };
     let descriptor = operations::start(guest, |frames| async move {
         let _buffers = buffers;
-        let slot = frames.slot().await;
-        let mut running = tcp.outbound.metrics.begin();
-        let dialled = within(&call_deadline, tcp.dial(&namespace, &address?)).await;
-        running.record(&dialled);
-        drop(slot);
-        let (stream, mut slot) = dialled?;
-        tcp.outbound.slots.make_lasting(&namespace, &mut slot);
+        let address = address?;
+        let opened = tcp.open(&frames, &namespace, &address, &call_deadline, |_| false);
+        let (stream, _held) = opened.await?;
         let result = tcp.run(stream, (reads, others), &frames).await;
         result.map_err(|error| Failed(format!("the connection failed: {error}")))
     });

@@ -85,6 +85,7 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with(invoke::response::FAMILY, ())
         .with(outbound::host::FAMILY, outbound)
         .with_optional(outbound::tcp::FAMILY, node.map(|n| n.tcp.clone()))
+        .with_optional(outbound::tcp_stream::FAMILY, node.map(|n| n.tcp.clone()))
         .with_optional(push::host::FAMILY, node.map(|n| n.push.clone()))
         .with_for_top_level(crate::runtime::STACK_FAMILY)
         .with_optional(secrets::host::FAMILY, node.map(|n| n.secrets.clone()))

@@ -100,14 +100,20 @@ impl CodeName {
             module,
             function,
             env,
+            args,
             ..
         } = program;
-        if env.is_empty() {
+        if !program.has_settings() {
             let function = xxhash_rust::xxh3::xxh3_128(function.as_str().as_bytes());
             return Self(format!("{module}{SNAPSHOT}{function:032x}"));
         }
         // Namespaces share modules, so none may be able to choose variables that collide with another's.
-        let settings = ContentId::of(serde_json::json!([function, env]).to_string().as_bytes());
+        let settings = if args.is_empty() {
+            serde_json::json!([function, env])
+        } else {
+            serde_json::json!([function, env, args])
+        };
+        let settings = ContentId::of(settings.to_string().as_bytes());
         Self(format!("{module}{SNAPSHOT}{settings}{WITH_ENV}"))
     }
 

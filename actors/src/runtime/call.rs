@@ -164,7 +164,7 @@ pub struct Outcome {
     pub duration: Duration,
     /// Bytes that the guest wrote to stdout, also when it failed.
     pub output_size: u64,
-    /// The peak of its linear memory in bytes.
+    /// The peak of its linear memory and its files in bytes.
     pub memory_peak: usize,
     /// How long it waited for SQL calls.
     pub sql_wait: Duration,

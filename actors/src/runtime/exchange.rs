@@ -117,6 +117,8 @@ pub struct HttpExchange {
     /// Set if the request body is still arriving when the guest starts.
     body: Option<Arc<RequestBody>>,
     streams: bool,
+    /// Whether the client takes a whole response while the guest runs, although it takes no stream.
+    takes_whole: bool,
     is_upgrade: bool,
     is_connection: AtomicBool,
     state: Mutex<State>,
@@ -128,7 +130,15 @@ pub struct HttpExchange {
 impl HttpExchange {
     /// For a client that gets the whole response when the guest has ended.
     pub fn new(request: Arc<str>) -> Arc<Self> {
-        Self::with(Some(request), None, false)
+        Self::awaiting_end(Some(request))
+    }
+
+    /// Like [`Self::new`], for a function that may not read its request.
+    pub(crate) fn awaiting_end(request: Option<Arc<str>>) -> Arc<Self> {
+        Arc::new(Self {
+            request,
+            ..Self::default()
+        })
     }
 
     /// For a client that takes the response in parts, if the guest sends any.
@@ -136,7 +146,8 @@ impl HttpExchange {
         Self::with(request, None, true)
     }
 
-    /// For a request whose body may be streamed. With `streams`, the client takes the response in parts.
+    /// For a request whose body may be streamed. With `streams`, the client takes the response in parts, and
+    /// otherwise only as a whole.
     pub fn with(
         request: Option<Arc<str>>,
         body: Option<Arc<RequestBody>>,
@@ -146,6 +157,7 @@ impl HttpExchange {
             request,
             body,
             streams,
+            takes_whole: true,
             ..Self::default()
         })
     }
@@ -164,6 +176,11 @@ impl HttpExchange {
 
     pub(crate) fn streams(&self) -> bool {
         self.streams
+    }
+
+    /// Whether the client takes a response before the guest has ended.
+    pub(crate) fn takes_early_response(&self) -> bool {
+        self.streams || self.takes_whole
     }
 
     /// Whether the guest counts as a waiting instance, and needs no concurrency slot. Only its own task changes this.

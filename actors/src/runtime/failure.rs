@@ -21,6 +21,8 @@ pub(crate) enum Stop {
     OutputTooLarge,
     #[error("the guest ran out of time")]
     Timeout,
+    #[error("the guest has passed the check of its start")]
+    Started,
     #[error("the node has no more memory for the guest")]
     NodeMemory,
     #[error(transparent)]
@@ -74,7 +76,16 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
         }
         Failure::Instance(error) | Failure::Run(error) => error,
     };
+    // What a server prints while it starts is no response.
+    if guest.is_starting_server {
+        guest.send_stdout_to_log();
+    }
     match error.downcast_ref::<Stop>() {
+        Some(Stop::Exit(0)) if guest.is_starting_server => {
+            let detail = format!("main ended before web.Serve. {}", end_of_output(guest));
+            let detail = detail.trim_end().to_owned();
+            return Err(GuestError::Exit { code: 0, detail });
+        }
         Some(Stop::Exit(0)) => return Ok(()),
         Some(Stop::Timeout) => return Err(timeout_error(guest)),
         Some(Stop::NodeMemory) => return Err(GuestError::NodeMemory),

@@ -9,6 +9,10 @@ pub(crate) const HEAD: u8 = 1;
 pub(crate) const CHUNK: u8 = 2;
 /// Why the platform could not complete a call, as JSON.
 pub(crate) const CALL_FAILURE: u8 = 3;
+/// The trailers of a response, as JSON.
+pub(crate) const TRAILERS: u8 = 4;
+/// Why a connection could not be made: a little-endian `u16` with WASI's error number.
+pub(crate) const ERROR_NUMBER: u8 = 5;
 
 /// A text message of a WebSocket.
 pub(crate) const TEXT: u8 = 2;

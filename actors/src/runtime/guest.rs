@@ -22,6 +22,7 @@ use super::call::Call;
 use super::event_guard::EventGuard;
 use super::exchange::HttpExchange;
 use super::extensible::Extension;
+use super::failure::Stop;
 use super::gate::OutputGate;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
@@ -34,7 +35,7 @@ use super::slices::{Activity, Lane};
 use super::transaction::OpenTransaction;
 use super::waiting::{Connections, Sleeper};
 use super::waits::Waits;
-use super::wasi::Stdio;
+use super::wasi::{Files, Stdio};
 
 /// The first value of a guest's monotonic clock. It is not 0, because some language runtimes take 0 for "not
 /// read yet".
@@ -137,10 +138,20 @@ pub(crate) struct Guest {
     /// it.
     pub(crate) lineage: Lineage,
     pub(crate) http_request: Option<Arc<HttpExchange>>,
+    /// The same for every guest, if a client waits for the response.
+    pub(crate) client: Option<Arc<HttpExchange>>,
     /// False while a reactor initialises, because there is no caller then.
     pub(crate) in_call: bool,
     /// Whether this run is the start-up for a snapshot, and not an invocation.
     pub(crate) becomes_snapshot: bool,
+    /// Whether this run checks a program's start before it is published.
+    pub(crate) is_start_check: bool,
+    /// Whether it is a web server that has not looked at its request yet.
+    pub(crate) is_starting_server: bool,
+    /// Whether the module may be a standard Go program.
+    pub(super) may_be_go: bool,
+    /// Where such a program has recently been found. See [`super::go_stack`].
+    pub(super) running_functions: Vec<u32>,
     /// Whether the module gets the function's variables through WASI.
     pub(crate) wants_env: bool,
     /// Whether it also gets the secrets through WASI.
@@ -152,6 +163,8 @@ pub(crate) struct Guest {
     pub(crate) stdin_read: usize,
     pub(crate) event_guard: EventGuard,
     pub(crate) stdout: Stdout,
+    /// The result of a command that has made it final, and now prints to the log.
+    pub(crate) final_output: Option<Output>,
     /// The size of the result that a reactor returned, also when it is too large.
     pub(crate) returned: u64,
     pub(crate) http: Option<GuestResponse>,
@@ -161,6 +174,8 @@ pub(crate) struct Guest {
     pub(crate) reported_failure: Option<String>,
     pub(crate) stderr: LineStream,
     pub(crate) stdio: Stdio,
+    /// Created by its first call on a path.
+    pub(crate) files: Option<Box<Files>>,
     pub(crate) log: Log,
     /// Why the latest host function has failed, if it has.
     pub(crate) last_error: Option<Box<HostError>>,
@@ -210,6 +225,15 @@ impl Guest {
         let end = error.message.floor_char_boundary(ERROR_MAX_BYTES);
         error.message.truncate(end);
         self.last_error = Some(Box::new(error));
+    }
+
+    /// Notes that the guest turns to its request, where the check of its start ends.
+    pub(crate) fn reach_request(&mut self) -> Result<(), Stop> {
+        self.is_starting_server = false;
+        if self.is_start_check {
+            return Err(Stop::Started);
+        }
+        Ok(())
     }
 
     /// The request body, if stdin is a stream.
@@ -279,7 +303,11 @@ impl Guest {
         let stacks = std::mem::take(&mut self.stacks);
         let wants_env = self.wants_env;
         let wants_secrets = self.wants_secrets;
+        let may_be_go = self.may_be_go;
+        let files = self.files.take();
         *self = next;
+        self.may_be_go = may_be_go;
+        self.files = files;
         self.wants_env = wants_env;
         self.wants_secrets = wants_secrets;
         self.stacks = stacks;
@@ -295,6 +323,7 @@ impl Guest {
         self.lane.release();
         self.account.set_reservation(None);
         self.http_request = None;
+        self.client = None;
         self.activity = None;
         self.sleeper = None;
         self.stdin = Bytes::new();
@@ -344,8 +373,13 @@ impl Guest {
             trigger: call.trigger,
             lineage: call.lineage,
             http_request: call.http_request,
+            client: call.client,
             in_call: true,
             becomes_snapshot: false,
+            is_start_check: false,
+            is_starting_server: false,
+            may_be_go: false,
+            running_functions: Vec::new(),
             wants_env: false,
             wants_secrets: false,
             listed_secrets: Zeroizing::default(),
@@ -353,12 +387,14 @@ impl Guest {
             stdin_read: 0,
             event_guard: call.event_guard,
             stdout,
+            final_output: None,
             returned: 0,
             http: None,
             has_responded: false,
             reported_failure: None,
             stderr: LineStream::new(LogLevel::Error),
             stdio: Stdio::default(),
+            files: None,
             log: Log::default(),
             last_error: None,
             host_state: HostState::default(),

@@ -32,6 +32,9 @@ pub(crate) struct MemoryAccount {
     linear: usize,
     /// The most memory that its additional stacks could take at once.
     stacks: usize,
+    /// The memory of its files in `/tmp`.
+    pub(super) files: usize,
+    files_peak: usize,
     table_elements: usize,
     /// The largest result that the host has kept for it.
     output: Cell<usize>,
@@ -73,14 +76,14 @@ impl MemoryAccount {
         self.bytes() + self.output.get()
     }
 
-    /// Its tables and its result, which stay when it is packed.
+    /// Its tables, its files and its result, which stay when it is packed.
     pub(super) fn host_bytes(&self) -> usize {
-        self.table_elements * TABLE_ELEMENT_BYTES + self.output.get()
+        self.table_elements * TABLE_ELEMENT_BYTES + self.files + self.output.get()
     }
 
     /// The memory of the instance, without a result.
     pub(super) fn bytes(&self) -> usize {
-        self.linear + self.stacks + GUEST_BYTES
+        self.linear + self.stacks + self.files + GUEST_BYTES
     }
 
     /// Whether the instance has hit its memory limit or used more than half of it.
@@ -110,6 +113,29 @@ impl MemoryAccount {
         }
     }
 
+    /// Counts more bytes of files, and returns false if they do not fit. Files take at most half of the limit, so that
+    /// the guest has memory left to handle that.
+    pub(super) fn add_files(&mut self, bytes: usize) -> Result<bool, Stop> {
+        let files = self.files.saturating_add(bytes);
+        if files > (self.limit / 2).min(self.limit.saturating_sub(self.peak)) {
+            return Ok(false);
+        }
+        self.reserve(self.linear + self.output.get() + bytes)?;
+        self.files = files;
+        self.files_peak = self.files_peak.max(files);
+        Ok(true)
+    }
+
+    pub(super) fn remove_files(&mut self, bytes: usize) {
+        self.files -= bytes;
+    }
+
+    /// The peak of its linear memory, and that of its files since the last call of this.
+    pub(super) fn take_peak(&mut self) -> usize {
+        let files = std::mem::replace(&mut self.files_peak, self.files);
+        (self.peak + files).min(self.limit.max(self.peak))
+    }
+
     /// Reserves memory for this number of additional stacks.
     pub(crate) fn count_stacks(&mut self, stacks: u32) -> Result<(), Stop> {
         self.stacks = self.stacks.max(stacks as usize * WASM_STACK_BYTES);
@@ -128,7 +154,7 @@ impl MemoryAccount {
     }
 
     fn reserve(&self, bytes: usize) -> Result<(), Stop> {
-        let bytes = bytes + self.stacks + GUEST_BYTES;
+        let bytes = bytes + self.stacks + self.files + GUEST_BYTES;
         let try_grow = |reserved: &Arc<Reservation>| reserved.grow_to(bytes);
         if self.reserved.as_ref().is_none_or(try_grow) {
             Ok(())
@@ -152,7 +178,7 @@ impl ResourceLimiter for MemoryAccount {
         } else {
             desired
         };
-        if counted > self.limit {
+        if counted.saturating_add(self.files) > self.limit {
             self.hit_limit = true;
             return Ok(false);
         }

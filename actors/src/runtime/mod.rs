@@ -16,6 +16,7 @@ mod extensible;
 mod failure;
 pub(crate) mod frames;
 pub(crate) mod gate;
+mod go_stack;
 pub(crate) mod guest;
 mod headroom;
 pub(crate) mod import;
@@ -37,6 +38,7 @@ pub(crate) mod slices;
 mod snapshot;
 mod snapshot_requests;
 mod socket_pair;
+mod start_check;
 mod starts;
 #[cfg(test)]
 pub(crate) mod tests;

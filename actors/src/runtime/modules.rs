@@ -86,7 +86,7 @@ pub(crate) struct Modules {
     sharing: OnceLock<Sharing>,
     metrics: Arc<Metrics>,
     /// The budget for the compiler's processes.
-    memory: Arc<MemoryBudget>,
+    pub(super) memory: Arc<MemoryBudget>,
     pub(super) loaded: LoadedModules,
     /// Modules that are being loaded. The task that loads one holds its lock.
     load_locks: KeyedSemaphore<ContentId>,

@@ -6,12 +6,15 @@
 //!
 //! An operation may also have an input, which the guest fills with `fd_write` and ends with `sock_shutdown`.
 //!
+//! After its last frame, an operation may become a TCP connection that the guest reads directly.
+//!
 //! In a Durable Object, the task and each write to its input wait at the [output gate](super::gate).
 
 mod buffers;
 pub(super) mod cpu_time;
 mod input;
 mod metrics;
+mod socket;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
@@ -21,6 +24,8 @@ use bytes::buf::Chain;
 use bytes::{Buf, Bytes};
 use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{DURABLE_STREAMS_MAX, KIB};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
@@ -38,6 +43,7 @@ use input::InputWriter;
 pub(crate) use input::{Closed, Input, InputError, InputWatcher};
 use metrics::GaugeGuard;
 pub(super) use metrics::register as register_metrics;
+use socket::Socket;
 
 /// The maximum number of open descriptors of an invocation. An object has more, for its streams.
 pub(crate) const OPEN_MAX: usize = 1000;
@@ -47,8 +53,8 @@ pub(crate) const RUNNING_MAX: usize = 32;
 const UNREAD_MAX_BYTES: usize = 128 * KIB;
 /// The memory of a frame besides its data.
 const FRAME_OVERHEAD: usize = 128;
-/// Descriptors 0 to 2 are the standard streams.
-const FIRST_DESCRIPTOR: u32 = 3;
+/// Descriptors 0 to 2 are the standard streams, and 3 is the root directory.
+const FIRST_DESCRIPTOR: u32 = 4;
 
 /// Why an operation failed, as a message for the function's author.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, derive_more::From)]
@@ -69,6 +75,8 @@ impl From<GateBroken> for Failed {
 
 struct Frame {
     unread: Chain<std::io::Cursor<[u8; 5]>, Bytes>,
+    /// What the descriptor becomes once this frame is read.
+    socket: Option<Box<Socket>>,
     _room: Option<(BufferReservation, OwnedSemaphorePermit)>,
 }
 
@@ -78,6 +86,7 @@ impl Frame {
         let [a, b, c, d] = u32::try_from(data.len()).unwrap_or(u32::MAX).to_le_bytes();
         Self {
             unread: std::io::Cursor::new([kind, a, b, c, d]).chain(data),
+            socket: None,
             _room: room,
         }
     }
@@ -132,6 +141,17 @@ impl Frames {
         Ok(())
     }
 
+    /// Sends a short last frame, after which the guest uses the connection itself. Returns when the guest has closed it.
+    pub(crate) async fn hand_over(&self, kind: u8, data: impl Into<Bytes>, stream: TcpStream) {
+        let frame = Frame {
+            socket: Some(Box::new(Socket(stream))),
+            ..Frame::new(kind, data.into(), None)
+        };
+        // It fails only after the operation was cancelled.
+        let _ = self.sender.send(Some(frame));
+        self.closed().await;
+    }
+
     /// Waits until fewer than [`RUNNING_MAX`] operations of the invocation hold a slot. Release the slot before
     /// waiting for the guest, which may itself be waiting for an operation in this queue.
     pub(crate) async fn slot(&self) -> Option<OwnedSemaphorePermit> {
@@ -153,6 +173,7 @@ pub(super) struct Descriptor {
     frame: Option<Frame>,
     has_ended: bool,
     input: Option<InputWriter>,
+    socket: Option<Box<Socket>>,
     task: Option<AbortHandle>,
     /// Whether its task continues when the guest finishes.
     outlives_guest: bool,
@@ -167,8 +188,11 @@ impl Descriptor {
         self.frame = received.unwrap_or_else(panic_frame);
     }
 
-    /// How many bytes can be read now, 0 at the end; `None` if the guest has to wait.
+    /// How many bytes can be read now, 0 at the end; `None` if the guest has to wait. A socket says only 1.
     pub(super) fn readable(&mut self) -> Option<usize> {
+        if let Some(socket) = &self.socket {
+            return socket.is_ready(Interest::READABLE).then_some(1);
+        }
         if self.frame.is_none() && !self.has_ended {
             match self.receiver.try_recv() {
                 Err(TryRecvError::Empty) => return None,
@@ -179,6 +203,9 @@ impl Descriptor {
     }
 
     pub(super) fn poll_readable(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Some(socket) = &self.socket {
+            return socket.poll_readable(cx);
+        }
         if self.frame.is_none() && !self.has_ended {
             let received = ready!(self.receiver.poll_recv(cx));
             self.accept(received);
@@ -188,10 +215,16 @@ impl Descriptor {
 
     /// How many bytes can be written now.
     pub(super) fn room(&self) -> Result<usize, Closed> {
+        if let Some(socket) = &self.socket {
+            return Ok(socket.is_ready(Interest::WRITABLE).into());
+        }
         self.input.as_ref().ok_or(Closed)?.room()
     }
 
     pub(super) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Some(socket) = &self.socket {
+            return socket.poll_writable(cx);
+        }
         let input = self.input.as_ref();
         input.map_or(Poll::Ready(()), |input| input.poll_room(cx))
     }
@@ -207,6 +240,7 @@ impl Descriptor {
             frame.unread.copy_to_slice(&mut buffer[filled..][..len]);
             filled += len;
             if len == readable {
+                self.socket = frame.socket.take();
                 self.frame = None;
             }
         }
@@ -244,6 +278,18 @@ pub(crate) struct Operations {
 impl Operations {
     pub(super) fn get(&mut self, descriptor: u32) -> Option<&mut Descriptor> {
         self.open.as_mut()?.descriptors.get_mut(&descriptor)
+    }
+
+    /// The connection that an operation has become.
+    pub(crate) fn socket(&mut self, descriptor: u32) -> Option<&mut Socket> {
+        self.get(descriptor)?.socket.as_deref_mut()
+    }
+
+    /// The number for a new descriptor of an operation or a file. Guests treat it as signed.
+    pub(super) fn take_number(&mut self) -> Option<u32> {
+        let number = Some(FIRST_DESCRIPTOR + self.started).filter(|it| *it <= i32::MAX as u32)?;
+        self.started += 1;
+        Some(number)
     }
 
     /// The input of an open operation, if it has one.
@@ -460,20 +506,19 @@ fn end(sender: &mpsc::UnboundedSender<Option<Frame>>, result: Result<(), Failed>
 }
 
 fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) -> u32 {
-    let number = FIRST_DESCRIPTOR + guest.operations.started;
+    let number = guest.operations.take_number();
     let streams_max = if guest.kind.is_in_object() {
         DURABLE_STREAMS_MAX
     } else {
         0
     };
     let open = state(guest);
-    // Guests treat descriptors as signed numbers.
-    if open.descriptors.len() >= OPEN_MAX + streams_max || number > i32::MAX as u32 {
+    let Some(number) = number.filter(|_| open.descriptors.len() < OPEN_MAX + streams_max) else {
         metrics::rejected("descriptors");
         let message = "too many operations are open";
         guest.set_last_error(HostError::new(HostErrorCode::RateLimited, message));
         return 0;
-    }
+    };
     let (sender, receiver) = mpsc::unbounded_channel();
     let task = spawn(Frames {
         sender,
@@ -489,12 +534,12 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         frame: None,
         has_ended: false,
         input: None,
+        socket: None,
         task,
         outlives_guest: false,
         _open: GaugeGuard::new(|metrics| &metrics.open),
     };
     open.descriptors.insert(number, descriptor);
-    guest.operations.started += 1;
     number
 }
 

@@ -75,6 +75,12 @@ pub struct PreparedModule {
     serves_objects: bool,
     /// Whether it is a command that can ask for another invocation.
     pub(crate) is_reusable: bool,
+    /// Whether it may be a standard Go program.
+    may_be_go: bool,
+    /// Whether it is a Go command with `web.Serve`.
+    pub(crate) is_web_server: bool,
+    /// Whether it may continue after its response.
+    pub(crate) responds_early: bool,
     /// Whether it gets its function's variables through WASI.
     pub(crate) wants_env: bool,
     /// Whether it also gets the secrets through WASI.
@@ -154,8 +160,10 @@ impl PreparedModule {
                 input: malloc.or(allocator),
             },
         };
-        let is_reusable =
-            start.is_some() && module.imports().any(|i| i.name() == "next_invocation");
+        let imports = |name: &str| module.imports().any(|import| import.name() == name);
+        let is_reusable = start.is_some() && imports("next_invocation");
+        // Go's runtime always imports this, and other languages rarely do.
+        let may_be_go = script.is_none() && imports("sched_yield");
         let wants_env = module.get_export(WANTS_ENV_EXPORT).is_some();
         let wants_secrets = module.get_export(WANTS_SECRETS_EXPORT).is_some();
         let pages = module.resources_required().max_initial_memory_size;
@@ -180,8 +188,12 @@ impl PreparedModule {
             last_call: LastCall::default(),
             bursts: Bursts::default(),
             reads_request,
-            serves_objects: module.imports().any(|i| i.name() == "durable_self"),
+            serves_objects: imports("durable_self"),
             is_reusable,
+            may_be_go,
+            // Only the SDK's package `web` imports this.
+            is_web_server: may_be_go && start.is_some() && imports("log_stdout"),
+            responds_early: imports("send_response"),
             wants_env,
             wants_secrets,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),
@@ -215,8 +227,11 @@ impl PreparedModule {
 
     /// The program of a version that runs this module.
     pub fn program(&self, function: &FunctionVersion) -> Program {
-        let env = self.env(&function.spec).clone();
-        Program::new(function.wasm_cid, function.name.clone(), env)
+        let mut program = Program::of(function.wasm_cid, &function.name, &function.spec);
+        if !self.wants_env {
+            program.env.clear();
+        }
+        program
     }
 
     /// Describes the bindings of a Worker that has any.
@@ -277,6 +292,11 @@ impl PreparedModule {
             return Err(ModuleError::Invalid(format!(
                 "`reuse: true` needs a module that can serve more than one invocation: {remedy}"
             )));
+        }
+        if !spec.options.args.is_empty() && self.script.is_some() {
+            return Err(ModuleError::Invalid(
+                "a script has no arguments: remove `args`, and use `env`".into(),
+            ));
         }
         for (name, value) in self.env(spec) {
             if let Some(problem) = wasi::variable_problem(name, value) {
@@ -342,6 +362,8 @@ impl PreparedModule {
         let mut guest = Guest::new(call, self.allocator(), stdout, self.headroom);
         guest.wants_env = self.wants_env;
         guest.wants_secrets = self.wants_secrets;
+        guest.may_be_go = self.may_be_go;
+        guest.is_starting_server = self.is_web_server;
         if self.serves_objects && guest.event_guard == EventGuard::Program {
             guest.event_guard = EventGuard::Objects;
         }

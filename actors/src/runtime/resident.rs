@@ -70,7 +70,7 @@ impl Resident {
     /// Cancels the guest's operations and frees its instance. The outcome has the log lines that were not taken.
     pub(crate) fn finish(mut self) -> Outcome {
         let result = self.failure.take().map_or(Ok(None), Err);
-        let outcome = run::finish(self.store.data_mut(), result);
+        let outcome = run::finish_in(&mut self.store, result);
         if run::lacked_instance(&outcome) {
             self.runtime.inner.metrics.rejected.inc();
         }

@@ -19,7 +19,7 @@ use super::output::{LineStream, Output};
 use super::prepared::{Mode, PreparedModule};
 use super::time_limit::TimeLimit;
 use super::warm_memory::{self, WarmMemory};
-use super::{extensible, slices};
+use super::{extensible, go_stack, slices};
 
 /// How long `_initialize` of a reactor may take.
 pub(crate) const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,16 +47,17 @@ pub(super) async fn run(
         limit.enforce(guest).await.unwrap_or_else(Err)
     };
     running.partial = None;
-    finish(running.store.data_mut(), run_result)
+    finish_in(&mut running.store, run_result)
 }
 
 async fn run_extensible(module: &PreparedModule, running: &mut Running<'_>) -> Outcome {
     let deadline = running.store.data_mut().extend();
     let run_result = extensible::until(&deadline, drive(module, &mut running.store)).await;
     running.partial = None;
+    running.store.data().lane.release();
+    let run_result = run_result.unwrap_or(Err(Failure::Timeout));
+    let mut outcome = finish_in(&mut running.store, run_result);
     let guest = running.store.data_mut();
-    guest.lane.release();
-    let mut outcome = finish(guest, run_result.unwrap_or(Err(Failure::Timeout)));
     if let Some(epilogue) = guest.extension.take().and_then(|it| it.epilogue) {
         epilogue(&mut guest.host_state, &mut outcome).await;
     }
@@ -267,6 +268,22 @@ pub(super) fn give_up(guest: &mut Guest) {
     }
 }
 
+/// Like [`finish`], but a timeout also logs where the guest was.
+pub(super) fn finish_in(
+    store: &mut Store<Guest>,
+    run_result: Result<Option<Vec<u8>>, Failure>,
+) -> Outcome {
+    let is_late = match &run_result {
+        Err(Failure::Timeout | Failure::Long(_)) => true,
+        Err(Failure::Run(error)) => error.downcast_ref() == Some(&Stop::Timeout),
+        Err(Failure::Instance(_)) | Ok(_) => false,
+    };
+    if is_late && store.data().may_be_go {
+        go_stack::log_position(store);
+    }
+    finish(store.data_mut(), run_result)
+}
+
 pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Failure>) -> Outcome {
     let ended = Instant::now();
     let duration = ended.saturating_duration_since(guest.started);
@@ -314,7 +331,10 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         Stdout::Result(output) => (std::mem::take(&mut output.bytes), output.written),
         Stdout::Log(stream) => {
             stream.flush(&mut guest.log);
-            (returned.unwrap_or_default(), guest.returned)
+            match guest.final_output.take() {
+                Some(output) => (output.bytes, output.written),
+                None => (returned.unwrap_or_default(), guest.returned),
+            }
         }
     };
     let response = guest.http.take().filter(|response| {
@@ -340,7 +360,7 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         started_at: guest.started_at,
         duration,
         output_size,
-        memory_peak: guest.account.peak,
+        memory_peak: guest.account.take_peak(),
         sql_wait: guest.sql_wait.stop(),
         timing: guest.waits.split(ended, duration, queue_time),
         logs: std::mem::take(&mut guest.log.lines),

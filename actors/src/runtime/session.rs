@@ -131,9 +131,10 @@ impl Session {
         // Other guests may use the slow lane until the next frame.
         self.store.data().lane.release();
         let code = result.as_ref().copied().unwrap_or(0);
-        let outcome = finish(self.store.data_mut(), result.map(|_| None));
+        let outcome = super::run::finish_in(&mut self.store, result.map(|_| None));
         // A resting instance with a request would count as one that has yet to respond.
         self.store.data_mut().http_request = None;
+        self.store.data_mut().client = None;
         (code, outcome)
     }
 

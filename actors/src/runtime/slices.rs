@@ -17,6 +17,7 @@ use wasmtime::{AsContextMut, Caller, StoreContextMut, UpdateDeadline};
 
 use super::call::BoxFuture;
 use super::failure::Stop;
+use super::go_stack;
 use super::guest::{Guest, Stopwatch};
 use super::recent_slices::{RecentSlices, SlicesByNamespace};
 use super::waits::WaitKind;
@@ -24,6 +25,11 @@ use crate::keyed_semaphore::KeyedSemaphore;
 
 /// Slices of a guest before it must enter the slow lane.
 pub(crate) const FREE_SLICES: u32 = 2;
+
+/// A Go program's position is noted after this many slices, because its timeout may find it waiting for the next.
+const SLICES_PER_POSITION: u32 = 64;
+/// How much earlier than its deadline the timer around a guest may end it.
+const TIMER_MARGIN: Duration = Duration::from_millis(5);
 
 /// Lets the long guests of one thread run one at a time.
 #[derive(Debug)]
@@ -164,8 +170,13 @@ impl Lane {
 pub(crate) fn at_tick(
     mut store: StoreContextMut<'_, Guest>,
 ) -> Result<UpdateDeadline, wasmtime::Error> {
+    let guest = store.data();
+    let is_late = Instant::now() >= guest.deadline.at;
+    if guest.may_be_go && (is_late || (guest.lane.slices + 1).is_multiple_of(SLICES_PER_POSITION)) {
+        store.data_mut().running_functions = go_stack::running(&store);
+    }
     let guest = store.data_mut();
-    if Instant::now() >= guest.deadline.at {
+    if is_late {
         return Err(Stop::Timeout.into());
     }
     let turn = if guest.has_urgent_transaction() {
@@ -223,8 +234,17 @@ pub(crate) async fn wait_in_session_as<F: Future>(
         if let Some(activity) = &activity {
             activity.waiting.store(poll.is_pending(), Ordering::Relaxed);
         }
+        // The timer around a guest polls it once more before it ends it.
+        if poll.is_pending()
+            && waited
+            && caller.data().may_be_go
+            && Instant::now() + TIMER_MARGIN >= caller.data().deadline.at
+        {
+            caller.data_mut().running_functions = go_stack::running(&*caller);
+        }
         if poll.is_pending() && !waited {
             waited = true;
+            caller.data_mut().running_functions.clear();
             caller.data_mut().waits.begin(kind, Instant::now);
             if let Some(held_permits) = &held_permits {
                 held_permits.lock().take();

@@ -99,13 +99,9 @@ impl Runtime {
         &self,
         keep: &[Arc<FunctionVersion>],
     ) -> Result<(), ModuleError> {
-        let programs = keep.iter().map(|function| {
-            Program::new(
-                function.wasm_cid,
-                function.name.clone(),
-                function.spec.env_vars.clone(),
-            )
-        });
+        let programs = keep
+            .iter()
+            .map(|it| Program::of(it.wasm_cid, &it.name, &it.spec));
         self.inner
             .modules
             .sweep_env_snapshots(programs.collect())

@@ -121,7 +121,10 @@ impl PreparedModule {
         let starts = self.starts.programs.read();
         let find = |ends_at: &Option<Lookup>| {
             let is_same = |it: &Program| {
-                it.function == function.name && it.ends_at == *ends_at && it.env == *env
+                it.function == function.name
+                    && it.ends_at == *ends_at
+                    && it.env == *env
+                    && it.args == function.spec.options.args
             };
             starts
                 .iter()

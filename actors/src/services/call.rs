@@ -304,7 +304,7 @@ impl ServiceCall {
         if self.is_head() {
             return reply::send_head(frames, head, Body::None).await;
         }
-        let length = stream_length(&head).filter(|_| keeps_length);
+        let length = stream_length(&head, keeps_length);
         reply::send_stream(frames, head, length, http).await
     }
 

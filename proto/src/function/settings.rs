@@ -158,6 +158,7 @@ macro_rules! settings {
                 routing.map_err(InvalidSetting::at("asset_routing"))?;
                 self.validate_protocols().map_err(InvalidSetting::at("ws_protocols"))?;
                 self.validate_sockets()?;
+                self.validate_args().map_err(InvalidSetting::at("args"))?;
                 self.validate_callers().map_err(InvalidSetting::at("invocable_by"))?;
                 validate_classes(&self.durable_objects).map_err(InvalidSetting::at("durable_objects"))?;
                 self.validate_dlq_topic().map_err(InvalidSetting::at("dlq_topic"))
@@ -273,6 +274,8 @@ settings! {
     ws_ping: Option<String>;
     /// The reply to `ws_ping`.
     ws_pong: Option<String>;
+    /// The command-line arguments of a compiled function, after its name.
+    args: Vec<String>, since V0_4;
 }
 
 /// The default consistency of a function's SQL reads.
@@ -365,6 +368,20 @@ impl KnownOptions {
                     format!("ws_ping and ws_pong must both be set, each to 1 to {max} bytes"),
                 );
             }
+        }
+        Ok(())
+    }
+
+    fn validate_args(&self) -> Result<(), ApiError> {
+        let bytes: usize = self.args.iter().map(|arg| arg.len() + 1).sum();
+        if bytes > limits::ARGS_MAX_BYTES {
+            return Err(ApiError::validation(format!(
+                "args has {bytes} bytes, the limit is {}",
+                limits::ARGS_MAX_BYTES
+            )));
+        }
+        if self.args.iter().any(|arg| arg.contains('\0')) {
+            return Err(ApiError::validation("args contains a NUL character"));
         }
         Ok(())
     }

@@ -181,6 +181,12 @@ fn golden_messages_between_nodes() {
         &program.encode().unwrap(),
         |bytes| Program::decode(bytes).unwrap().unwrap().encode().unwrap(),
     );
+    program.args = vec!["-v".into()];
+    golden.holds(
+        "snapshot-request-with-args",
+        &program.encode().unwrap(),
+        |bytes| Program::decode(bytes).unwrap().unwrap().encode().unwrap(),
+    );
     let load = LoadReport {
         running: 1,
         queued: 2,

@@ -206,6 +206,10 @@ func getSecret(name unsafe.Pointer, nameLen uint32) uint64 {
 	return inTest("get_secret", at(name, nameLen)).kept()
 }
 
+func getTimeLeft() int64 {
+	return inTest("get_time_left").Number
+}
+
 func getTrigger() uint32 {
 	return uint32(inTest("get_trigger").Number)
 }
@@ -256,6 +260,10 @@ func pubsubPublishBatch(messages unsafe.Pointer, messagesLen uint32) uint32 {
 
 func pushSendV2(user unsafe.Pointer, userLen uint32, message unsafe.Pointer, messageLen uint32) uint64 {
 	return inTest("push_send_v2", at(user, userLen), at(message, messageLen)).kept()
+}
+
+func sendResponse() {
+	inTest("send_response")
 }
 
 func setHTTPResponse(status uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint32 {

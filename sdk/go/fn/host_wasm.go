@@ -154,6 +154,9 @@ func getRequestID() uint64
 //go:wasmimport env get_secret
 func getSecret(name unsafe.Pointer, nameLen uint32) uint64
 
+//go:wasmimport env get_time_left
+func getTimeLeft() int64
+
 //go:wasmimport env get_trigger
 func getTrigger() uint32
 
@@ -201,6 +204,9 @@ func pubsubPublishBatch(messages unsafe.Pointer, messagesLen uint32) uint32
 
 //go:wasmimport env push_send_v2
 func pushSendV2(user unsafe.Pointer, userLen uint32, message unsafe.Pointer, messageLen uint32) uint64
+
+//go:wasmimport env send_response
+func sendResponse()
 
 //go:wasmimport env set_http_response
 func setHTTPResponse(status uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint32

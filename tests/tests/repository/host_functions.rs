@@ -61,6 +61,7 @@ fn parse_failure(name: &str) -> Result<&'static str, String> {
     Ok(match name {
         "last_error" => "last error",
         "in_result" => "in the result",
+        "errno" => "like WASI",
         "stops" => "stops",
         "never" => "never",
         other => return Err(format!("`{other}` is not a way to fail: see `import!`")),

@@ -17,6 +17,7 @@ use super::{
     SqlStore, Store, begin_wait, consistency, database_use, json, log_error, log_read_errors,
     log_write_error, omit_all_rows, return_envelope, return_write_result, sql_summary, wait,
 };
+use crate::database::statements::only_read;
 use crate::database::{
     BatchRequest, InteractiveRequest, InteractiveResponse, Ran, ReadOrWrite, TransactionRequest,
     TransactionSlot, array_read_envelope, array_write_envelope, batch_envelope,
@@ -28,7 +29,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
 use crate::runtime::waits::WaitKind;
-use crate::runtime::{gate, operations, slices};
+use crate::runtime::{Stop, gate, operations, slices};
 
 /// The result of `db_start` for a request that has already ended. No operation has this descriptor.
 const ALREADY_ENDED: u32 = 1;
@@ -113,6 +114,15 @@ impl Request {
             request.read = consistency::begin_read(caller.data_mut(), request.read, false);
         }
         Ok((request, context))
+    }
+
+    fn only_reads(&self) -> bool {
+        match self {
+            Self::Queries(_) => true,
+            Self::Statements(request) => only_read(&request.queries),
+            Self::Interactive(request, _) => only_read(&request.queries),
+            Self::Transaction(_) => false,
+        }
     }
 
     fn sql_summary(&self) -> String {
@@ -246,6 +256,9 @@ async fn run_blocking(
     ops: Slice,
 ) -> HostResult {
     let response = match Request::read(&mut caller, kind, ops) {
+        Ok((request, _)) if caller.data().is_start_check && !request.only_reads() => {
+            return Err(Stop::Started.into());
+        }
         Ok((request, context)) => {
             let sql = request.sql_summary();
             wait(&mut caller, sql, request.run(&*store, &context)).await

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use super::messages::{ForwardedReply, LoadModule, RunForwarded};
 use super::metrics::ReceivedResult;
-use super::relay::Token;
+use super::relay::{Delivery, Token};
 use super::{NOT_RUNNING, Shared};
 use crate::admission::cpu::Meter;
 use crate::invoke::worker::{BodyMemoryFull, Invoker, Request};
@@ -180,17 +180,18 @@ impl Shared {
                 () => NotStarted::Busy,
             });
         };
+        let streams = matches!(token, Some((_, Delivery::Stream)));
         let request = Request {
             id: invoker.telemetry.resume(head.request_id),
             function,
             principal: Arc::new(head.principal),
-            kind: InvocationKind::of_forwarded(head.trigger, head.lineage.attempt, token.is_some()),
+            kind: InvocationKind::of_forwarded(head.trigger, head.lineage.attempt, streams),
             trigger: head.trigger,
             lineage: head.lineage.restored(),
             http_request: match token {
-                Some(_) => Some(HttpExchange::streaming(head.http_request)),
+                Some(_) => Some(HttpExchange::with(head.http_request, None, streams)),
                 None if head.trigger == Trigger::Http && head.lineage.attempt == 0 => {
-                    Some(HttpExchange::with(head.http_request, None, false))
+                    Some(HttpExchange::awaiting_end(head.http_request))
                 }
                 None => head.http_request.map(HttpExchange::new),
             },
@@ -214,7 +215,7 @@ impl Shared {
             cost,
             slot,
             in_flight,
-            origin: token.map(|token| (from, token)),
+            origin: token.map(|(token, _)| (from, token)),
             reply,
         });
         Ok(StartResult::Sent(receiver, id))

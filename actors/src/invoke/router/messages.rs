@@ -33,7 +33,7 @@ pub(super) struct RunForwarded {
     pub(super) shedding_guard: Option<Work>,
     pub(super) slot: Slot,
     pub(super) in_flight: InFlight,
-    /// Where a streaming response is relayed to.
+    /// Where a response is relayed to while the guest runs.
     pub(super) origin: Option<(NodeId, Token)>,
     /// Dropping the receiver stops the guest.
     pub(super) reply: oneshot::Sender<ForwardedReply>,
@@ -54,7 +54,7 @@ impl WorkerMessage for RunForwarded {
         let slot = Some(self.slot);
         let invoker = &self.invoker;
         let run = invoker.run_here(request, &self.cost, self.input, slot, None);
-        let result = match self.origin.zip(request.streaming_client()) {
+        let result = match self.origin.zip(request.http_request.as_ref()) {
             Some((origin, http)) => {
                 let cancelled = self.reply.closed();
                 let shared = &self.shared;

@@ -12,7 +12,7 @@ use super::by_load::Job;
 use super::choose::{random_below, two_choices};
 use super::metrics::{LocalReason, SentResult};
 use super::peer_load::PeerLoad;
-use super::relay::Token;
+use super::relay::{Delivery, Token};
 use super::{Router, Shared};
 use crate::errors;
 use crate::instrumentation::telemetry::Span;
@@ -45,6 +45,8 @@ pub(crate) struct Offer<'a> {
     pub(crate) bodies: &'a BodyMemory,
     /// Whether the caller says that it may safely run twice.
     pub(crate) repeatable: bool,
+    /// Whether its module may continue after the response.
+    pub(crate) responds_early: bool,
     /// The longest time that the invocation can take.
     pub(crate) time_limit: Duration,
     pub(crate) reason: Reason,
@@ -98,7 +100,9 @@ impl Router {
             .for_namespace(&offer.request.function.namespace);
         let mut tried: Vec<NodeId> = Vec::new();
         let mut body: Option<(Bytes, Option<Share>)> = None;
-        let client = offer.request.streaming_client();
+        let client = offer.request.http_request.as_ref();
+        let client =
+            client.filter(|it| it.streams() || offer.responds_early && it.takes_early_response());
         let token = client.map(|_| Token::random());
         let max_peers = match offer.reason {
             Reason::Cpu(_) | Reason::Slots | Reason::Yield => PEERS_TRIED_MAX,
@@ -282,10 +286,14 @@ fn encode(offer: &Offer<'_>, span: &Span, token: Option<Token>) -> Result<Bytes,
         http_request: http_request.as_ref().and_then(|http| http.request.clone()),
         http_summary: request.http_summary.clone(),
     };
+    let delivery = match request.streaming_client() {
+        Some(_) => Delivery::Stream,
+        None => Delivery::Whole,
+    };
     let encoded = match token {
         Some(token) => head
             .encode(&[])
-            .map(|head| token.invocation(&head, offer.input)),
+            .map(|head| token.invocation(delivery, &head, offer.input)),
         None => head.encode(offer.input),
     };
     encoded

@@ -19,9 +19,11 @@ use crate::invoke::InvokeOutput;
 use crate::invoke::worker::Request;
 use crate::runtime::{HttpExchange, ResponsePart};
 
-/// Both messages begin with the length of an empty head, which no `ForwardedInvoke` has.
+/// All messages begin with the length of an empty head, which no `ForwardedInvoke` has.
 const INVOCATION_MARK: [u8; 5] = [0, 0, 0, 0, 1];
 const PART_MARK: [u8; 5] = [0, 0, 0, 0, 2];
+/// An invocation whose client takes only a whole response. Only modules that need 0.4 are sent with it.
+const WHOLE_INVOCATION_MARK: [u8; 5] = [0, 0, 0, 0, 3];
 const PART_VERSION: u8 = 1;
 /// Longer than the gateway waits for a client that does not read.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
@@ -32,22 +34,40 @@ const BUSY_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Token([u8; 8]);
 
+/// How the origin's client takes a response while the guest runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Delivery {
+    Stream,
+    Whole,
+}
+
+impl Delivery {
+    fn mark(self) -> [u8; 5] {
+        match self {
+            Self::Stream => INVOCATION_MARK,
+            Self::Whole => WHOLE_INVOCATION_MARK,
+        }
+    }
+}
+
 impl Token {
     pub(super) fn random() -> Self {
         Self(crate::secrets::vault::random::number().to_le_bytes())
     }
 
     /// Puts the token in front of the head of a forwarded invocation.
-    pub(super) fn invocation(self, head: &[u8], input: &[u8]) -> Vec<u8> {
-        [&INVOCATION_MARK[..], &self.0[..], head, input].concat()
+    pub(super) fn invocation(self, delivery: Delivery, head: &[u8], input: &[u8]) -> Vec<u8> {
+        [&delivery.mark()[..], &self.0[..], head, input].concat()
     }
 
     /// Splits off the token of a forwarded invocation, if it has one.
-    pub(super) fn split_invocation(body: &Bytes) -> (Option<Self>, Bytes) {
-        match Self::after(INVOCATION_MARK, body) {
-            Some((token, rest)) => (Some(token), body.slice_ref(rest)),
-            None => (None, body.clone()),
+    pub(super) fn split_invocation(body: &Bytes) -> (Option<(Self, Delivery)>, Bytes) {
+        for delivery in [Delivery::Stream, Delivery::Whole] {
+            if let Some((token, rest)) = Self::after(delivery.mark(), body) {
+                return (Some((token, delivery)), body.slice_ref(rest));
+            }
         }
+        (None, body.clone())
     }
 
     fn after(mark: [u8; 5], body: &[u8]) -> Option<(Self, &[u8])> {
@@ -186,12 +206,12 @@ mod tests {
 
     #[test]
     fn wire_format_is_stable_and_rejected_by_older_releases() {
-        let body = Bytes::from(Token(*b"12345678").invocation(b"head", b"input"));
+        let body = Bytes::from(Token(*b"12345678").invocation(Delivery::Stream, b"head", b"input"));
         assert_eq!(body, &b"\0\0\0\0\x0112345678headinput"[..]);
         assert!(ForwardedInvoke::decode(&body).is_err());
         let (token, rest) = Token::split_invocation(&body);
         assert_eq!(
-            (token.unwrap().0, &rest[..]),
+            (token.unwrap().0.0, &rest[..]),
             (*b"12345678", &b"headinput"[..])
         );
         for length in 0..13 {

@@ -303,7 +303,7 @@ impl Drop for OpenAttempt<'_, '_> {
         }
         self.attempts.metrics.cancelled.inc();
         let request = self.attempts.request;
-        let client = request.streaming_client();
+        let client = request.http_request.as_ref();
         let error = if client.is_some_and(|http| http.is_complete()) {
             Some(
                 "the background work was stopped, because the node stopped or the namespace was suspended",

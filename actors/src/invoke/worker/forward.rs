@@ -100,6 +100,10 @@ impl Invoker {
             input,
             bodies: &self.bodies,
             repeatable,
+            responds_early: self
+                .runtime
+                .loaded(&request.function.wasm_cid)
+                .is_some_and(|module| module.responds_early),
             time_limit: match request.kind.timeout() {
                 // Allow twice the time, because a step that starts late still gets the function's full timeout.
                 Timeout::Step => 2 * max_duration,

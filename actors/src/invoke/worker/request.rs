@@ -117,13 +117,12 @@ impl Request {
     /// connection.
     pub(super) fn length_error(&self, outcome: &Outcome) -> Option<String> {
         let is_head = |http: &HttpSummary| &*http.method == "HEAD";
-        if !self.function.spec.options.keeps_stream_length()
-            || !self.streaming_client()?.is_stream()
-            || self.http_summary.as_ref().is_some_and(is_head)
+        if !self.streaming_client()?.is_stream() || self.http_summary.as_ref().is_some_and(is_head)
         {
             return None;
         }
-        let declared = stream_length(outcome.http.as_ref()?)?;
+        let keeps_length = self.function.spec.options.keeps_stream_length();
+        let declared = stream_length(outcome.http.as_ref()?, keeps_length)?;
         let sent = outcome.output_size;
         // A body that a failure or a disconnect cut short is not the cause.
         let is_short = sent < declared && outcome.result.is_ok() && !self.client_has_left();

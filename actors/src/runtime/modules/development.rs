@@ -55,7 +55,7 @@ impl Modules {
         winch.filter(|linker| Engine::same(linker.engine(), module.engine()))
     }
 
-    pub(super) fn linker_for(&self, module: &Module) -> &Linker<Guest> {
+    pub(in crate::runtime) fn linker_for(&self, module: &Module) -> &Linker<Guest> {
         self.winch_for(module).unwrap_or(&self.linker)
     }
 

@@ -34,7 +34,7 @@ impl Modules {
         blocking(move || {
             let keep = HashSet::from_iter(keep.iter().map(CodeName::snapshot));
             let is_unwanted = |program: &Program| {
-                !program.env.is_empty() && !keep.contains(&CodeName::whole_snapshot(program))
+                program.has_settings() && !keep.contains(&CodeName::whole_snapshot(program))
             };
             for (cid, module) in modules.loaded.all() {
                 if !module.starts.remove(is_unwanted).is_empty() {

@@ -17,7 +17,7 @@ const ALLOWANCE_MIN_BYTES: usize = MIB;
 /// The buffers of one invocation.
 pub(super) struct Buffers {
     limit_mb: u32,
-    /// The memory limit minus the guest's linear memory.
+    /// The memory limit minus the guest's linear memory and files.
     allowance: AtomicUsize,
     used: AtomicUsize,
     /// An empty reservation, from which each buffer's reservation is split.
@@ -57,7 +57,7 @@ impl Buffers {
 
     /// Updates the limit of the buffers from the size of the guest's linear memory.
     pub(super) fn follow(&self, account: &MemoryAccount) {
-        let allowance = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
+        let allowance = (self.limit_mb as usize * MIB).saturating_sub(account.peak + account.files);
         self.allowance
             .store(allowance.max(ALLOWANCE_MIN_BYTES), Ordering::Relaxed);
     }

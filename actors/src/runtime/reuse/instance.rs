@@ -131,7 +131,7 @@ impl Drop for Command {
             }
             let stopped = mail.failure.take().map_or(Ok(()), Err);
             let run_result = self.run_result.take().unwrap_or(stopped);
-            let outcome = finish(self.store.data_mut(), run_result.map(|()| None));
+            let outcome = run::finish_in(&mut self.store, run_result.map(|()| None));
             let reason = mail.stop_reason.unwrap_or(match &outcome.result {
                 Err(GuestError::Timeout { .. } | GuestError::HungCall) => Discard::Timeout,
                 Err(error) if error.expected().is_none() => Discard::Failure,
@@ -189,6 +189,8 @@ fn discard_reason(guest: &Guest, code: i32) -> Option<Discard> {
         Some(Discard::Failure)
     } else if guest.operations.any_open() || http.is_some_and(|http| http.client_has_left()) {
         Some(Discard::Cancelled)
+    } else if guest.files.as_ref().is_some_and(|files| files.are_left()) {
+        Some(Discard::Files)
     } else if guest.account.is_over_half(only_growth) {
         Some(Discard::Growth)
     } else if matches!(guest.allocator, Allocator::Busy) || guest.stacks.is_nested() {

@@ -21,10 +21,12 @@ pub(super) enum Discard {
     Unloaded,
     Memory,
     Slots,
+    /// It has left a file in `/tmp`, or open.
+    Files,
 }
 
 /// The label of each [`Discard`], in the same order.
-const REASONS: [&str; 11] = [
+const REASONS: [&str; 12] = [
     "failure",
     "timeout",
     "cancelled",
@@ -36,6 +38,7 @@ const REASONS: [&str; 11] = [
     "unloaded",
     "memory",
     "slots",
+    "files",
 ];
 
 orama_proto::metrics! {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
+use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion, KnownOptions};
 use orama_proto::gather::{Lookup, Program};
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
@@ -196,7 +196,13 @@ fn store(subject: Subject<'_>) -> Result<Store<Guest>, String> {
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
     };
     let mut call = anonymous_call(&program.function)?;
-    Arc::make_mut(&mut call.function).spec.env_vars = program.env.clone();
+    let spec = &mut Arc::make_mut(&mut call.function).spec;
+    spec.env_vars = program.env.clone();
+    let options = KnownOptions {
+        args: program.args.clone(),
+        ..KnownOptions::default()
+    };
+    spec.options = options.into();
     let mut guest = module.guest(call, stdout);
     guest.becomes_snapshot = true;
     let mut store = Store::new(module.pre.module().engine(), guest);

@@ -1,8 +1,9 @@
-//! Descriptors: the standard streams are 0, 1 and 2, and all others are operations.
+//! Descriptors: the standard streams are 0, 1 and 2, and all others are files or operations.
 
 use orama_proto::limits::MIB;
 use wasmtime::Caller;
 
+use super::files::{Open, with_file};
 use super::stdio::Stream;
 use super::{Errno, WasiError, streamed_stdin, to_errno};
 use crate::runtime::guest::{Guest, Stdout};
@@ -12,16 +13,14 @@ use crate::runtime::operations::{self, Closed};
 
 pub(super) const TABLE: &[Import] = &[
     import!([no_effect, errno] async fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = fd_read),
-    import!([ticket, errno] fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| to_errno(write(c, fd, iovs, n, to))),
-    import!([no_effect, errno] fd_close(fd: u32) -> u32 = |c, fd| to_errno(close(c, fd))),
-    import!([no_effect, errno] fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(fdstat(c, fd, to))),
-    import!([no_effect, errno] fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| to_errno(set_flags(c, fd, flags))),
-    import!([no_effect, errno] fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(filestat(c, fd, to))),
-    import!([no_effect, errno] fd_filestat_set_size(fd: u32, size: u64) -> u32 = |c, fd, size| to_errno(truncate(c, fd, size))),
-    import!([no_effect, errno] fd_prestat_get(fd: u32, prestat: u32) -> u32 = |_, _, _| to_errno(no_preopen())),
-    import!([no_effect, errno] fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| to_errno(no_preopen())),
-    import!([no_effect, errno] fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| to_errno(seek(c, fd, whence))),
-    import!([no_effect, errno] fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| to_errno(seek(c, fd, 1))),
+    import!([ticket, errno] fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| either(c, fd, |it| it.write(iovs, n, None, to), |c| write(c, fd, iovs, n, to))),
+    import!([no_effect, errno] fd_close(fd: u32) -> u32 = |c, fd| either(c, fd, |it| it.close(), |c| close(c, fd))),
+    import!([no_effect, errno] fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| either(c, fd, |it| it.put_state(to), |c| fdstat(c, fd, to))),
+    import!([no_effect, errno] fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| either(c, fd, |it| it.set_flags(flags), |c| set_flags(c, fd, flags))),
+    import!([no_effect, errno] fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| either(c, fd, |it| it.put_own_stat(to), |c| filestat(c, fd, to))),
+    import!([no_effect, errno] fd_filestat_set_size(fd: u32, size: u64) -> u32 = |c, fd, size| either(c, fd, |it| it.truncate(size), |c| truncate(c, fd, size))),
+    import!([no_effect, errno] fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, by, whence, to| either(c, fd, |it| it.seek(by, whence, to), |c| seek(c, fd, whence))),
+    import!([no_effect, errno] fd_tell(fd: u32, position: u32) -> u32 = |c, fd, to| either(c, fd, |it| it.seek(0, 1, to), |c| seek(c, fd, 1))),
     import!([ticket, errno] sock_shutdown(fd: u32, how: u32) -> u32 = |c, fd, how| to_errno(shutdown(c, fd, how))),
 ];
 
@@ -56,6 +55,19 @@ pub(super) fn total(memory: &GuestMemory<'_>, iovs: u32, count: u32) -> Result<u
         return Err(Errno::INVAL);
     }
     Ok(total)
+}
+
+/// Makes a call on a file, or else on a standard stream or an operation.
+fn either<E: Into<WasiError>>(
+    caller: &mut Caller<'_, Guest>,
+    fd: u32,
+    on_file: impl FnOnce(&mut Open<'_>) -> Result<(), WasiError>,
+    on_other: impl FnOnce(&mut Caller<'_, Guest>) -> Result<(), E>,
+) -> HostResult<u32> {
+    match with_file(caller, fd, on_file) {
+        Some(result) => to_errno(result),
+        None => to_errno(on_other(caller)),
+    }
 }
 
 /// The kind of a descriptor. An operation is read like stdin.
@@ -93,6 +105,9 @@ async fn fd_read(
     count: u32,
     count_ptr: u32,
 ) -> HostResult<u32> {
+    if fd == 0 {
+        caller.data_mut().reach_request()?;
+    }
     let Some(body) = streamed_stdin::body(caller.data(), fd).cloned() else {
         return read_without_waiting(caller, fd, iovs, count, count_ptr);
     };
@@ -109,7 +124,12 @@ pub(crate) fn read_without_waiting(
     count: u32,
     count_ptr: u32,
 ) -> HostResult<u32> {
-    to_errno(read(&mut caller, fd, iovs, count, count_ptr))
+    either(
+        &mut caller,
+        fd,
+        |file| file.read(iovs, count, None, count_ptr),
+        |caller| read(caller, fd, iovs, count, count_ptr),
+    )
 }
 
 fn read(
@@ -127,6 +147,15 @@ fn read(
     // Checked before any input is consumed.
     memory.check(read, 4)?;
     let mut transferred = 0;
+    if let Some(socket) = guest.operations.socket(fd) {
+        // A read may be short, so only the first buffer is filled.
+        if count > 0 {
+            let (ptr, len) = iovec(&memory, iovs, 0)?;
+            transferred = socket.read(memory.slice_mut(ptr, len)?)?;
+        }
+        guest.restarts_read_session = true;
+        return Ok(memory.put_u32(read, u32::try_from(transferred).unwrap_or(u32::MAX))?);
+    }
     if let Some(operation) = guest.operations.get(fd) {
         operation.readable().ok_or(Errno::AGAIN)?;
         for i in 0..count {
@@ -294,11 +323,6 @@ fn filestat(caller: &mut Caller<'_, Guest>, fd: u32, out_ptr: u32) -> Result<(),
     stream(guest, fd)?;
     // A stream of unknown type, without size, times or links.
     Ok(memory.write(out_ptr, &[0; 64])?)
-}
-
-/// Guests have no preopened directories. Libraries probe descriptors 3, 4, … until they get this error.
-fn no_preopen() -> Result<(), Errno> {
-    Err(Errno::BADF)
 }
 
 fn seek(caller: &mut Caller<'_, Guest>, fd: u32, whence: u32) -> Result<(), Errno> {

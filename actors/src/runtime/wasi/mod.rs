@@ -1,17 +1,19 @@
-//! Our own WASI preview 1: standard streams, clocks, random numbers, sleep.
+//! Our own WASI preview 1: standard streams, clocks, random numbers, sleep, and files in memory.
 //!
 //! Every function of the interface exists, so that modules of real compilers can be instantiated. Functions for
-//! files, sockets or signals return the error that a process without any would get.
+//! sockets or signals return the error that a process without any would get.
 
 mod clock;
 mod errno;
 mod fd;
+mod files;
 mod poll;
 mod process;
 mod stdio;
 mod streamed_stdin;
 #[cfg(test)]
 mod tests;
+mod tmp;
 mod unsupported;
 
 use super::failure::Stop;
@@ -19,6 +21,7 @@ use super::import::Import;
 use super::memory::Fault;
 pub(crate) use errno::Errno;
 pub(crate) use fd::read_without_waiting;
+pub(crate) use files::Files;
 pub(crate) use process::{Variable, environ_sizes, put_value, variable, variable_problem};
 pub(crate) use stdio::Stdio;
 
@@ -26,6 +29,7 @@ pub(crate) use stdio::Stdio;
 pub(crate) const FAMILIES: &[&[Import]] = &[
     clock::TABLE,
     fd::TABLE,
+    files::TABLE,
     poll::TABLE,
     process::TABLE,
     unsupported::TABLE,

@@ -31,9 +31,11 @@ const RANDOM_CHUNK: u32 = 64 * 1024;
 /// The first variable while a snapshot is taken. It signals that initialisation now runs once, and not in each call.
 const SNAPSHOT_VARIABLE: &str = "ORAMA_SNAPSHOT";
 
-/// The only argument is the function's name.
+/// The function's name, and its `args`.
 fn args(guest: &Guest) -> Vec<String> {
-    vec![guest.function.name.to_string()]
+    let mut args = vec![guest.function.name.to_string()];
+    args.extend_from_slice(&guest.function.spec.options.args);
+    args
 }
 
 /// The function's variables, if its module wants them. Older Go SDKs take any variable for the sign of a snapshot.

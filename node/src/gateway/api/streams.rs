@@ -193,7 +193,36 @@ fn stream_error() -> ApiError {
 }
 
 impl Api {
-    /// Invokes a function whose response is sent when it has ended.
+    /// The name of the node that runs an invocation whose response has begun.
+    fn node_of(&self, client: &Client) -> Arc<str> {
+        let peer = client.http.peer();
+        peer.unwrap_or_else(|| self.platform.invoker().node_name())
+    }
+
+    /// The output of a function that continues after its response.
+    fn early_output(&self, client: &Client, part: ResponsePart) -> Result<InvokeOutput, ApiError> {
+        let ResponsePart::Whole {
+            head,
+            body,
+            duration_ms,
+        } = part
+        else {
+            return Err(stream_error());
+        };
+        let status = head.as_ref().map(|head| head.status);
+        if let Some(error) = status.and_then(|it| client.http.error_in_place_of(it)) {
+            return Err(error);
+        }
+        Ok(InvokeOutput {
+            output: body,
+            has_logged_failure: false,
+            http: head,
+            duration_ms,
+            node: self.node_of(client),
+        })
+    }
+
+    /// Invokes a function whose response is sent as a whole.
     pub(super) async fn invoke_whole(
         &self,
         invoke: Invoke,
@@ -201,7 +230,10 @@ impl Api {
         held: Held,
     ) -> Result<InvokeOutput, ApiError> {
         let mut client = Client::new(self.platform.clone(), invoke, request, held, false);
-        client.run().await.unwrap_or_else(|| Err(stream_error()))
+        match client.run().await {
+            Some(result) => result,
+            None => self.early_output(&client, client.http.next().await),
+        }
     }
 
     /// Invokes a function with `stream: true` or `compatibility: workers`. If it ends before it starts a response, its
@@ -229,40 +261,17 @@ impl Api {
         if let Some(upload) = &mut client.upload {
             Box::pin(upload.hold_response(&client.http)).await;
         }
-        let node = client
-            .http
-            .peer()
-            .unwrap_or_else(|| self.platform.invoker().node_name());
-        let part = client.http.next().await;
-        if let ResponsePart::Head(head)
-        | ResponsePart::Whole {
-            head: Some(head), ..
-        } = &part
-            && let Some(error) = client.http.error_in_place_of(head.status)
-        {
-            return Err(error);
-        }
-        match part {
-            ResponsePart::Whole {
-                head,
-                body,
-                duration_ms,
-            } => {
-                let output = InvokeOutput {
-                    output: body,
-                    has_logged_failure: false,
-                    http: head,
-                    duration_ms,
-                    node,
-                };
-                completed(output, &request_id, is_head)
-            }
+        match client.http.next().await {
             ResponsePart::Head(head) => {
+                if let Some(error) = client.http.error_in_place_of(head.status) {
+                    return Err(error);
+                }
+                let node = self.node_of(&client);
                 client.tracker = tracker.take();
                 if let Some(tracker) = &mut client.tracker {
                     tracker.stream_began(&head);
                 }
-                let length = stream_length(&head).filter(|_| keeps_length);
+                let length = stream_length(&head, keeps_length);
                 let mut response = custom_response(head, Bytes::new(), is_head);
                 set(&mut response, X_ACCEL_BUFFERING, "no");
                 set_node_header(&mut response, &node);
@@ -277,7 +286,7 @@ impl Api {
                     None => BoxBody::new(BodyStream::new(stream::try_unfold(client, Client::next))),
                 }))
             }
-            ResponsePart::Body(_) | ResponsePart::End { .. } => Err(stream_error()),
+            part => completed(self.early_output(&client, part)?, &request_id, is_head),
         }
     }
 }

@@ -76,6 +76,8 @@ host_functions! {
     fn storage_size(cid: *const u8, cid_len: usize) -> i64;
     fn storage_url(cid: *const u8, cid_len: usize, kind: *const u8, kind_len: usize, seconds: i64) -> u64;
     fn stream_http_response(data: *const u8, data_len: usize) -> u32;
+    fn tcp_send(descriptor: u32, kind: u32, data: *const u8, data_len: usize) -> u32;
+    fn tcp_start(address: *const u8, address_len: usize) -> u32;
     fn websocket_pair() -> u32;
     fn websocket_release(handle: u32);
     fn websocket_respond(handle: u32, headers: *const u8, headers_len: usize) -> u32;
