@@ -80,10 +80,25 @@ pub fn go_environment() -> Vec<(&'static str, String)> {
 pub fn prepare_go_for_http() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        run(&mut Command::new(
-            repository().join("scripts/prepare-go-cache"),
-        ));
+        run(Command::new(repository().join("scripts/prepare-go-cache")).arg(crate::orama_binary()));
     });
+}
+
+/// Copies the program of `tests/guests/go/NAME` into a project with the SDK. `libraries` has modules and their directories.
+pub fn go_project(name: &str, dir: &Path, libraries: &[(&str, &str)]) {
+    let source = sources().join("go").join(name).join(".");
+    run(Command::new("cp").arg("-r").arg(source).arg(dir));
+    let sdk = repository().join("sdk/go/fn");
+    let mut module = format!("module function.local/{name}\ngo 1.24\n");
+    for (path, dir) in [("orama/fn", sdk.to_str().expect("a path in UTF-8"))]
+        .iter()
+        .chain(libraries)
+    {
+        module += &format!("require {path} v0.0.0\nreplace {path} => {dir}\n");
+    }
+    fs::write(dir.join("go.mod"), module).expect("go.mod");
+    let settings = "name: f\nbuild: {language: go}\n";
+    fs::write(dir.join("function.yaml"), settings).expect("function.yaml");
 }
 
 /// A stock Go program of `tests/guests/go/NAME`, as a WASI command.

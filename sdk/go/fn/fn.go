@@ -50,11 +50,9 @@ func RunReader(handler func(input io.Reader) ([]byte, error)) {
 
 // serve runs one invocation, or several if the instance is reused.
 func serve(invoke func() error) {
-	goroutines := listGoroutines()
 	for {
 		code := 0
-		err := invoke()
-		hasLeaked := goroutines.haveLeaked()
+		hasLeaked, err := withGoroutines(invoke)
 		if err != nil {
 			var line string
 			code, line = exitStatus(err)
@@ -70,6 +68,22 @@ func serve(invoke func() error) {
 		}
 		return
 	}
+}
+
+// withGoroutines lets the goroutines that invoke starts finish, also after a panic. A failure is reported by the exit
+// code, so its caller waits for them.
+func withGoroutines(invoke func() error) (areLeft bool, err error) {
+	goroutines, hasSucceeded := beforeHandler(), false
+	defer func() {
+		areLeft = goroutines.finish(func() {
+			if hasSucceeded {
+				sendResponse()
+			}
+		})
+	}()
+	err = invoke()
+	hasSucceeded = err == nil
+	return false, err
 }
 
 // Handle is like Run for typed values. Input and output are converted with encoding/json; a []byte or a string is

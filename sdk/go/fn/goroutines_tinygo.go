@@ -7,6 +7,6 @@ import "runtime"
 // goroutines is their number, since TinyGo cannot list them.
 type goroutines int
 
-func listGoroutines() goroutines { return goroutines(runtime.NumGoroutine()) }
+func beforeHandler() goroutines { return goroutines(runtime.NumGoroutine()) }
 
-func (before goroutines) haveLeaked() bool { return listGoroutines() > before }
+func (before goroutines) finish(func()) (areLeft bool) { return beforeHandler() > before }

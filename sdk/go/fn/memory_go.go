@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"unsafe"
 
+	"orama/fn/internal/scheduler"
 	"orama/fn/internal/turn"
 )
 
@@ -31,7 +32,10 @@ func lockHost() hostLock {
 	return hostLock{}
 }
 
-func (hostLock) unlock() { turn.HostCall.Unlock() }
+func (hostLock) unlock() {
+	turn.HostCall.Unlock()
+	scheduler.Yield()
+}
 
 // takeBuffer takes ownership of a byte result: pointer<<32 | length, or 0 for none.
 func takeBuffer(packed uint64) []byte {

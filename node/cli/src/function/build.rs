@@ -6,6 +6,8 @@ mod environment;
 mod esbuild;
 mod go_jumps;
 mod go_overlay;
+mod go_packages;
+mod go_patches;
 mod go_sizes;
 mod go_warnings;
 mod golang;

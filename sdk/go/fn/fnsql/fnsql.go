@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"orama/fn"
+	"orama/fn/internal/scheduler"
 )
 
 func init() { sql.Register("orama", Driver{}) }
@@ -37,7 +38,7 @@ type connection struct{ host fn.Connection }
 
 func (c *connection) Close() error {
 	if c.host.InTransaction() {
-		return transaction{c}.Rollback()
+		return transaction{connection: c}.Rollback()
 	}
 	return nil
 }
@@ -79,12 +80,20 @@ func (c *connection) QueryContext(ctx context.Context, query string, args []driv
 func (c *connection) run(ctx context.Context, query string, args []driver.NamedValue) (fn.Table, error) {
 	statement, err := bind(query, args)
 	if err == nil {
-		err = ctx.Err()
+		err = contextError(ctx)
 	}
 	if err != nil {
 		return fn.Table{}, c.host.Fail(err)
 	}
 	return c.runInTurn(ctx, statement)
+}
+
+// contextError first lets the context's timer fire, which it cannot while the program computes.
+func contextError(ctx context.Context) error {
+	if ctx.Done() != nil {
+		scheduler.Yield()
+	}
+	return ctx.Err()
 }
 
 type result struct{ of fn.Result }

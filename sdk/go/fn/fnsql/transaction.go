@@ -3,7 +3,6 @@ package fnsql
 import (
 	"context"
 	"database/sql/driver"
-	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -59,12 +58,23 @@ func (c *connection) BeginTx(ctx context.Context, options driver.TxOptions) (dri
 		return nil, err
 	}
 	c.host.KeepOpen = true
-	return transaction{c}, nil
+	return transaction{c, ctx}, nil
 }
 
-type transaction struct{ connection *connection }
+type transaction struct {
+	connection *connection
+	ctx        context.Context
+}
 
-func (t transaction) Commit() error   { return t.end("COMMIT") }
+func (t transaction) Commit() error {
+	if err := contextError(t.ctx); err != nil {
+		// If this fails, the transaction ends with the invocation.
+		_ = t.Rollback()
+		return err
+	}
+	return t.end("COMMIT")
+}
+
 func (t transaction) Rollback() error { return t.end("ROLLBACK") }
 
 // No error here is driver.ErrBadConn, after which database/sql could repeat a commit.
@@ -73,7 +83,5 @@ func (t transaction) end(statement string) error {
 	_, err := t.connection.run(context.Background(), statement, nil)
 	// The connection returns to the pool, even if the node could not be asked.
 	t.connection.host = fn.Connection{}
-	// Let the goroutines that watch its context end. After the handler, they would cost a look at every stack.
-	runtime.Gosched()
 	return err
 }

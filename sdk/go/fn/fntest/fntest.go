@@ -42,7 +42,7 @@ func init() {
 		if answer := test.fakeOf(call.Function); answer != nil {
 			return answer(call)
 		}
-		result, err := send(test.id, call)
+		result, err := native.Send(test.id, call)
 		if err != nil {
 			// Fatal works only on the test's own goroutine.
 			test.t.Error(err)
@@ -146,7 +146,7 @@ func (test *Test) call(function string, arguments ...string) native.Result {
 	for _, argument := range arguments {
 		call.Bytes = append(call.Bytes, []byte(argument))
 	}
-	result, err := send(test.id, call)
+	result, err := native.Send(test.id, call)
 	test.check(err)
 	return result
 }

@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// The CLI leaves this file out unless the program imports the package itself, because it links 2.5 MB of TLS.
+// The CLI leaves this file out, because its build decides for each request.
 
 // Modify http.DefaultTransport instead of replacing it, because libraries assert that it is an *http.Transport.
 func init() {

@@ -9,7 +9,7 @@ import (
 	"orama/fn/internal/turn"
 )
 
-//go:wasmimport env fetch_start
+//go:wasmimport env fetch_exact_start
 func fetchStart(request unsafe.Pointer, requestLen uint32, body unsafe.Pointer, bodyLen uint32) uint32
 
 func start(head, body []byte) (operation, error) {

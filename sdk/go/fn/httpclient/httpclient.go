@@ -1,6 +1,6 @@
-// Package httpclient makes the HTTP client of net/http work in an Orama function, which has no sockets. The CLI
-// adds it to a program that uses net/http, and sends the requests of every http.Transport through it. In another build,
-// importing it covers http.Get, http.DefaultClient and every client that uses http.DefaultTransport:
+// Package httpclient sends the requests of net/http through the node's HTTP client. The CLI's build does that for every
+// http.Transport whose settings allow it. In another build, importing this package covers http.Get, http.DefaultClient
+// and every client that uses http.DefaultTransport:
 //
 //	import _ "orama/fn/httpclient"
 //
@@ -10,21 +10,22 @@ package httpclient
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
+	"net/textproto"
+	"net/url"
 	"runtime"
-	"strconv"
-	"sync/atomic"
-
-	"orama/fn/internal/input"
-	"orama/fn/internal/kinds"
+	"strings"
+	"time"
 )
 
 // Transport sends requests through the platform.
-type Transport struct{}
+type Transport struct {
+	// DisableCompression and ResponseHeaderTimeout are as in http.Transport.
+	DisableCompression    bool
+	ResponseHeaderTimeout time.Duration
+}
 
 // operation is a request in progress. Writes send the rest of its body, reads yield its frames, and Close cancels it.
 type operation interface {
@@ -37,15 +38,15 @@ type operation interface {
 var native = &http.Transport{}
 
 // RoundTrip implements http.RoundTripper.
-func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
+func (t Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if runtime.GOOS != "wasip1" {
 		return native.RoundTrip(request)
 	}
-	content, rest, err := splitBody(request, input.IsStreamed())
+	content, rest, err := splitBody(request)
 	if err != nil {
 		return nil, err
 	}
-	frames, err := begin(request, content, rest != nil)
+	frames, err := t.begin(request, content, rest != nil)
 	if err != nil {
 		if rest != nil {
 			rest.Close()
@@ -55,11 +56,14 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	// Closing the descriptor cancels the request, and wakes the goroutines that use it.
 	ctx := request.Context()
 	stream := &body{ctx: ctx, frames: frames, stop: context.AfterFunc(ctx, func() { frames.Close() })}
-	if rest != nil {
+	if rest == nil {
+		stream.limitHead(t.ResponseHeaderTimeout)
+	} else {
 		go func() {
 			if err := upload(frames, rest); err != nil {
-				stream.uploadErr.Store(&err)
-				frames.Close()
+				stream.cancel(err)
+			} else {
+				stream.limitHead(t.ResponseHeaderTimeout)
 			}
 		}()
 	}
@@ -70,20 +74,21 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// begin calls the host function fetch_start.
-func begin(request *http.Request, content []byte, isStreamed bool) (operation, error) {
+// begin calls the host function fetch_exact_start.
+func (t Transport) begin(request *http.Request, content []byte, isStreamed bool) (operation, error) {
 	if ctx := request.Context(); ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	headers := [][2]string{}
-	for name, values := range request.Header {
-		for _, value := range values {
-			headers = append(headers, [2]string{name, value})
-		}
+	headers := headerList(request)
+	// By the rule of http.Transport, a program that chooses the encoding also decodes it.
+	decompress := !t.DisableCompression && request.Method != http.MethodHead &&
+		request.Header.Get("Accept-Encoding") == "" && request.Header.Get("Range") == ""
+	if decompress {
+		headers = append(headers, [2]string{"Accept-Encoding", "gzip"})
 	}
-	// http.Client follows redirects itself.
+	origin := url.URL{Scheme: request.URL.Scheme, Host: request.URL.Host}
 	fields := map[string]any{
-		"method": request.Method, "url": request.URL.String(), "headers": headers, "redirect": "manual",
+		"method": request.Method, "url": origin.String() + request.URL.RequestURI(), "headers": headers, "decompress": decompress,
 	}
 	if isStreamed {
 		fields["stream"] = true
@@ -98,107 +103,35 @@ func begin(request *http.Request, content []byte, isStreamed bool) (operation, e
 	return start(head, content)
 }
 
-// body reads the data of an operation's frames.
-type body struct {
-	ctx    context.Context
-	frames io.ReadCloser
-	stop   func() bool
-	// remaining is the unread length of the current frame.
-	remaining int
-	// err, once set, is returned by every later Read.
-	err error
-	// uploadErr is the error of the request's body, which has cancelled the operation.
-	uploadErr atomic.Pointer[error]
-}
-
-// response reads the first frame.
-func (b *body) response(request *http.Request) (*http.Response, error) {
-	var head struct {
-		Status  int         `json:"status"`
-		Text    string      `json:"status_text"`
-		Headers http.Header `json:"headers"`
+// headerList returns the headers that Request.Write would send, without those of the body's framing.
+func headerList(request *http.Request) [][2]string {
+	headers := [][2]string{}
+	// The node's client leaves a default port out.
+	if host, port := request.Host, request.URL.Port(); host != "" && host != request.URL.Host {
+		headers = append(headers, [2]string{"Host", host})
+	} else if port == "80" || port == "443" {
+		headers = append(headers, [2]string{"Host", request.URL.Host})
 	}
-	if err := b.nextFrame(); err != nil {
-		return nil, b.fail(err)
+	if _, isSet := request.Header["User-Agent"]; !isSet {
+		headers = append(headers, [2]string{"User-Agent", "Go-http-client/1.1"})
+	} else if agent := request.Header.Get("User-Agent"); agent != "" {
+		headers = append(headers, [2]string{"User-Agent", agent})
 	}
-	text := make([]byte, b.remaining)
-	if _, err := io.ReadFull(b, text); err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(text, &head); err != nil {
-		return nil, err
-	}
-	length, err := strconv.ParseInt(head.Headers.Get("Content-Length"), 10, 64)
-	if err != nil {
-		length = -1
-	}
-	head.Headers.Del("Transfer-Encoding")
-	var content io.ReadCloser = b
-	if length == 0 || request.Method == http.MethodHead || head.Status == 204 || head.Status == 304 {
-		content = http.NoBody
-	}
-	return &http.Response{
-		Status:        strconv.Itoa(head.Status) + " " + head.Text,
-		StatusCode:    head.Status,
-		Proto:         "HTTP/1.1",
-		ProtoMajor:    1,
-		ProtoMinor:    1,
-		Header:        head.Headers,
-		Body:          content,
-		ContentLength: length,
-		Request:       request,
-	}, nil
-}
-
-// nextFrame reads a frame's kind and length.
-func (b *body) nextFrame() error {
-	var header [5]byte
-	if _, err := io.ReadFull(b.frames, header[:]); err != nil {
-		return err
-	}
-	b.remaining = int(binary.LittleEndian.Uint32(header[1:]))
-	if header[0] != kinds.Failure {
-		return nil
-	}
-	message := make([]byte, b.remaining)
-	if _, err := io.ReadFull(b.frames, message); err != nil {
-		return err
-	}
-	return errors.New(string(message))
-}
-
-func (b *body) Read(buffer []byte) (int, error) {
-	if b.err != nil || len(buffer) == 0 {
-		return 0, b.err
-	}
-	for b.remaining == 0 {
-		if err := b.nextFrame(); err != nil {
-			return 0, b.fail(err)
+	for name, values := range request.Header {
+		if name == "User-Agent" || strings.EqualFold(name, "Host") {
+			continue
+		}
+		for _, value := range values {
+			headers = append(headers, [2]string{name, textproto.TrimString(value)})
 		}
 	}
-	n, err := b.frames.Read(buffer[:min(len(buffer), b.remaining)])
-	b.remaining -= n
-	if err != nil {
-		err = b.fail(err)
-	}
-	return n, err
+	return headers
 }
 
-// fail ends the body, with io.EOF if it is complete.
-func (b *body) fail(err error) error {
-	if err != io.EOF && b.ctx.Err() != nil {
-		err = context.Cause(b.ctx)
-	} else if uploadErr := b.uploadErr.Load(); err != io.EOF && uploadErr != nil {
-		err = *uploadErr
-	}
-	b.err = err
-	b.Close()
-	return err
-}
+// headerTimeout is the error of ResponseHeaderTimeout, as in net/http.
+type headerTimeout struct{}
 
-func (b *body) Close() error {
-	b.stop()
-	// It may be closed already.
-	b.frames.Close()
-	return nil
-}
+func (headerTimeout) Error() string     { return "net/http: timeout awaiting response headers" }
+func (headerTimeout) Timeout() bool     { return true }
+func (headerTimeout) Temporary() bool   { return true }
+func (headerTimeout) Is(err error) bool { return err == context.DeadlineExceeded }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 )
 
 const (
@@ -14,35 +15,51 @@ const (
 )
 
 // splitBody returns either the whole body of a request, or a reader to stream it from, which the caller closes.
-func splitBody(request *http.Request, isInputStreamed bool) (whole []byte, stream io.ReadCloser, err error) {
+func splitBody(request *http.Request) (whole []byte, stream io.ReadCloser, err error) {
 	body := request.Body
 	if body == nil || body == http.NoBody {
 		return nil, nil, nil
 	}
-	// A body that cannot be replayed may be the invocation's input, wrapped in any number of readers.
-	if request.ContentLength > bufferedMax || isInputStreamed && request.GetBody == nil {
+	if request.ContentLength == 0 && lacksBodyUsually(request.Method) {
+		// Like net/http, send no chunks unless there is a first byte.
+		first := make([]byte, 1)
+		if _, err := io.ReadFull(body, first); err != nil {
+			body.Close()
+			if err == io.EOF {
+				err = nil
+			}
+			return nil, nil, err
+		}
+		return nil, struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(first), body), body}, nil
+	}
+	// Only a body that can be replayed is in memory. Another may block, and the request's context must still end it.
+	if request.GetBody == nil || request.ContentLength <= 0 || request.ContentLength > bufferedMax {
 		return nil, body, nil
 	}
-	whole, err = io.ReadAll(io.LimitReader(body, bufferedMax+1))
-	if err == nil && len(whole) == 0 && request.ContentLength > 0 && request.GetBody != nil {
+	whole, err = readAndClose(body)
+	if err == nil && len(whole) == 0 {
 		// An earlier attempt has read the body. On a reused connection, net/http rewinds it too.
-		body.Close()
 		if body, err = request.GetBody(); err != nil {
 			return nil, nil, err
 		}
-		whole, err = io.ReadAll(io.LimitReader(body, bufferedMax+1))
+		whole, err = readAndClose(body)
 	}
-	if err == nil && request.ContentLength > 0 && int64(len(whole)) != request.ContentLength {
+	if err == nil && int64(len(whole)) != request.ContentLength {
 		err = fmt.Errorf("http: ContentLength=%d with Body length %d", request.ContentLength, len(whole))
 	}
-	if err != nil || len(whole) <= bufferedMax {
-		body.Close()
-		return whole, nil, err
-	}
-	return nil, struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(whole), body), body}, nil
+	return whole, nil, err
+}
+
+func lacksBodyUsually(method string) bool {
+	return slices.Contains([]string{"", "GET", "HEAD", "DELETE", "OPTIONS", "PROPFIND", "SEARCH"}, method)
+}
+
+func readAndClose(body io.ReadCloser) ([]byte, error) {
+	defer body.Close()
+	return io.ReadAll(io.LimitReader(body, bufferedMax+1))
 }
 
 // upload sends a body and closes it. It returns only the body's own errors: if the request takes no more of it, the

@@ -32,16 +32,13 @@ func (r *recorder) CloseWrite() error {
 	return nil
 }
 
-func TestOnlyLargeOrArrivingBodiesAreStreamed(t *testing.T) {
+func TestOnlySmallBodiesInMemoryAreSentWhole(t *testing.T) {
 	for _, c := range []struct {
-		size                                    int
-		isInMemory, isInputStreamed, isStreamed bool
+		size                   int
+		isInMemory, isStreamed bool
 	}{
-		{size: bufferedMax},
 		{size: bufferedMax, isInMemory: true},
-		{size: 5, isInMemory: true, isInputStreamed: true},
-		{size: 5, isInputStreamed: true, isStreamed: true},
-		{size: bufferedMax + 1, isStreamed: true},
+		{size: 5, isStreamed: true},
 		{size: bufferedMax + chunkLen + 1, isStreamed: true},
 		{size: bufferedMax + 1, isInMemory: true, isStreamed: true},
 	} {
@@ -51,7 +48,7 @@ func TestOnlyLargeOrArrivingBodiesAreStreamed(t *testing.T) {
 			body = &source{Reader: iotest.DataErrReader(body)}
 		}
 		request, _ := http.NewRequest("PUT", "http://localhost/", body)
-		sent, stream, err := splitBody(request, c.isInputStreamed)
+		sent, stream, err := splitBody(request)
 		if err != nil || (stream != nil) != c.isStreamed {
 			t.Fatalf("%+v: stream %v, error %v", c, stream != nil, err)
 		}
@@ -83,12 +80,8 @@ func TestAFailingBodyIsNotEnded(t *testing.T) {
 func TestARepeatedRequestNeverSendsAnEmptyBody(t *testing.T) {
 	request, _ := http.NewRequest("POST", "http://shop.test", strings.NewReader("order"))
 	for attempt := 0; attempt < 3; attempt++ {
-		if whole, _, err := splitBody(request, false); err != nil || string(whole) != "order" {
+		if whole, _, err := splitBody(request); err != nil || string(whole) != "order" {
 			t.Fatalf("attempt %d: got %q, %v", attempt, whole, err)
 		}
-	}
-	request.GetBody = nil
-	if _, _, err := splitBody(request, false); err == nil {
-		t.Error("a body that cannot be read again was accepted")
 	}
 }

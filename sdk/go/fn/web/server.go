@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"reflect"
 	"sync"
@@ -15,6 +16,9 @@ type serverContext struct{ context.Context }
 func (serverContext) Value(key any) any {
 	if key == http.ServerContextKey {
 		return server()
+	} else if key == http.LocalAddrContextKey {
+		// Functions do not learn the node's address.
+		return &net.TCPAddr{IP: net.IPv4zero}
 	}
 	return nil
 }

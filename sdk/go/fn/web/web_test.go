@@ -38,8 +38,8 @@ func throughAdapter(t *testing.T, handler http.Handler, prefix, path string) (go
 	if err != nil {
 		t.Fatal(err)
 	}
-	writer := response{prefix: prefix, headers: http.Header{}}
-	handler.ServeHTTP(&writer, request)
+	writer := newResponse(request, prefix)
+	handler.ServeHTTP(writer, request)
 	if err := writer.finish(); err != nil {
 		t.Fatal(err)
 	}

@@ -39,6 +39,10 @@ impl Operation {
         }
     }
 
+    pub(crate) fn descriptor(&self) -> u32 {
+        self.descriptor
+    }
+
     /// Sends the operation's input and ends it. If the operation takes no more input, its frames say why.
     pub(crate) fn send(&mut self, input: &mut dyn Read) -> io::Result<()> {
         let mut chunk = vec![0; CHUNK_BYTES];

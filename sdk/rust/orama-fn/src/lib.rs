@@ -42,6 +42,7 @@ mod request;
 mod sockets;
 mod storage;
 mod streaming;
+mod tcp;
 #[cfg(not(target_family = "wasm"))]
 pub mod testing;
 #[cfg(test)]
@@ -66,6 +67,7 @@ pub use request::*;
 pub use sockets::*;
 pub use storage::*;
 pub use streaming::*;
+pub use tcp::TcpStream;
 pub use workflow::*;
 
 /// Passes the input to `handler` and sends its result to the caller, both as raw bytes.

@@ -4,7 +4,7 @@ use orama_proto::function::{WANTS_ENV_EXPORT, WANTS_SECRETS_EXPORT};
 use wasm_encoder::{Encode, ExportKind, Module, RawSection};
 use wasmparser::{ExportSectionReader, Parser, Payload};
 
-use super::go_overlay::LOOKS_UP_SECRETS;
+use super::go_patches::LOOKS_UP_SECRETS;
 use super::go_warnings::contains;
 use crate::function::project::exports;
 

@@ -1,8 +1,7 @@
-//! Adds what a module of standard Go lacks, and the warm-up of `encoding/json`. The files reach the compiler through
-//! `-overlay`, so the project is not changed.
+//! Adds what a module of standard Go lacks, the patches of its standard library, and the warm-up of `encoding/json`.
+//! The files reach the compiler through `-overlay`, so the project is not changed.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use orama_proto::function::FIND_VARIABLE;
@@ -10,6 +9,8 @@ use serde_json::json;
 use tempfile::TempDir;
 use wasmparser::{Parser, Payload};
 
+use super::go_packages::Dependencies;
+use super::go_patches::PATCHES;
 use super::go_warnings::contains;
 use crate::error::{CliError, Result};
 use crate::function::project::exports;
@@ -41,64 +42,42 @@ const WARM_UP: [(&str, &str); 3] = [
         include_str!("../../../../../sdk/go/fn/internal/warmup/warmup.go"),
     ),
 ];
-const ROUND_TRIP: &str = include_str!("go_overlay/round_trip.go.txt");
 const TRANSPORT: &str = include_str!("go_overlay/transport.go.txt");
-const SECRETS: &str = include_str!("go_overlay/secrets.go.txt");
-/// The functions of the package `syscall` that [`SECRETS`] wraps.
-const ENVIRONMENT: [&str; 4] = ["Getenv", "Unsetenv", "Clearenv", "Environ"];
-/// The name of a function of [`SECRETS`] in a module.
-pub(super) const LOOKS_UP_SECRETS: &str = "syscall.platformLookUp\0";
+const WITH_SOCKETS: &str = include_str!("go_overlay/with_sockets.go.txt");
+const WITHOUT_SOCKETS: &str = include_str!("go_overlay/without_sockets.go.txt");
+/// Go's own transport adds a third to a small module. A program can hardly need it without one of these words, and the
+/// error of a request that does names the first.
+const TRANSPORT_WORDS: [&str; 8] = [
+    "Transport",
+    "Upgrade",
+    "Trailer",
+    "httputil",
+    "httptest",
+    "httptrace",
+    ".Listen",
+    "DefaultResolver",
+];
 const SDK: &str = "orama/fn";
 const SDK_CLIENT: &str = "orama/fn/httpclient";
-const DEFAULT_TRANSPORT_FILE: &str = "httpclient/default_transport_wasm.go";
-/// A program whose SDK is missing, older or vendored gets a copy of the HTTP client in this directory.
+const DEFAULT_TRANSPORT_FILE: &str = "default_transport_wasm.go";
+/// A program gets its own copy of the HTTP client in this directory, because its SDK may be missing or older.
 const CLIENT_DIR: &str = "orama_added_client";
-const CLIENT: [(&str, &str); 7] = from_sdk!(
+const CLIENT: [(&str, &str); 6] = from_sdk!(
     "httpclient/host_wasm.go",
     "httpclient/httpclient.go",
+    "httpclient/response.go",
     "httpclient/upload.go",
-    "internal/input/input.go",
-    "internal/input/stream_other.go",
     "internal/kinds/kinds.go",
     "internal/turn/turn.go"
 );
+/// Makes the copy share its variables with the program's SDK, if it has one.
+const SHARED_TURN: &str = "package turn
 
-/// The variables that the copy shares with the program's SDK, if it has one, by their packages.
-const SHARED_STATE: [(&str, &[&str]); 2] =
-    [("input", &["isStreamed"]), ("turn", &["Hook", "HostCall"])];
+import _ \"unsafe\"
 
-/// The packages of a program with their directories, the main package last.
-pub(super) struct Dependencies(Vec<(String, PathBuf)>);
-
-impl Dependencies {
-    /// The template of `go list -f`.
-    pub(super) const FORMAT: &str = "{{.ImportPath}}\t{{.Dir}}";
-
-    pub(super) fn parse(listing: &str) -> Self {
-        let lines = listing.lines().filter_map(|line| line.split_once('\t'));
-        Self(
-            lines
-                .map(|(path, dir)| (path.to_owned(), dir.into()))
-                .collect(),
-        )
-    }
-
-    pub(super) fn dir(&self, import_path: &str) -> Option<&Path> {
-        let found = self.0.iter().find(|(path, _)| path == import_path);
-        found.map(|(_, dir)| dir.as_path())
-    }
-
-    pub(super) fn import_paths(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(path, _)| path.as_str())
-    }
-
-    /// The import path of the main package. Outside a module and GOPATH, a package has only a relative path.
-    fn main(&self) -> Option<&str> {
-        self.import_paths()
-            .last()
-            .filter(|path| !path.starts_with("_/"))
-    }
-}
+//go:linkname Hook orama/fn/internal/turn.Hook
+//go:linkname HostCall orama/fn/internal/turn.HostCall
+";
 
 pub(super) struct Overlay {
     dir: TempDir,
@@ -138,77 +117,57 @@ impl Overlay {
             .retain(|path, _| !path.starts_with(WARM_UP_PACKAGE));
     }
 
-    /// Makes `os.Getenv` and `os.Environ` find secrets.
-    pub(super) fn add_secrets(&mut self, packages: &Dependencies) -> Result<()> {
-        let Some(syscall) = packages.dir("syscall") else {
-            return Ok(());
-        };
-        let original = syscall.join("env_unix.go");
-        let mut source =
-            fs::read_to_string(&original).map_err(CliError::file("cannot read", &original))?;
-        for name in ENVIRONMENT {
-            source = source.replace(&format!("\nfunc {name}("), &format!("\nfunc copied{name}("));
+    /// Adapts the packages of the standard library that the program has.
+    pub(super) fn add_patches(&mut self, packages: &Dependencies) -> Result<()> {
+        for patch in &PATCHES {
+            let Some(package) = packages.get(patch.package) else {
+                continue;
+            };
+            let dir = self.replaceable(&package.dir, patch.package)?;
+            for (name, source) in patch.files(package)? {
+                self.add(&dir.join(name).to_string_lossy(), &source)?;
+            }
         }
-        let syscall = self.replaceable(syscall, "syscall")?;
-        self.add(&syscall.join("env_unix.go").to_string_lossy(), &source)?;
-        self.add(
-            &syscall.join("orama_added_secrets.go").to_string_lossy(),
-            SECRETS,
-        )
+        Ok(())
     }
 
-    /// Sends the requests of every `http.Transport` through the node. The linker drops this code if there are none.
+    /// Gives `net/http` the node's client. The linker drops this code if the program sends no request.
     pub(super) fn add_transport(&mut self, packages: &Dependencies) -> Result<()> {
-        let Some(http) = packages.dir("net/http") else {
+        if packages.get("net/http").is_none() {
             return Ok(());
-        };
-        let http = self.replaceable(http, "net/http")?;
-        self.add(&http.join("roundtrip.go").to_string_lossy(), ROUND_TRIP)?;
+        }
+        if let Some(client) = packages.get(SDK_CLIENT) {
+            let file = client.dir.join(DEFAULT_TRANSPORT_FILE);
+            self.paths.insert(file.display().to_string(), String::new());
+        }
         let client = self.add_client(packages)?;
-        self.add(
-            "orama_added_transport.go",
-            &TRANSPORT.replace(SDK_CLIENT, &client),
-        )
+        let transport = TRANSPORT.replace(SDK_CLIENT, &client);
+        self.add("orama_added_transport.go", &transport)?;
+        let is_sdk = |path: &str| Path::new(path).starts_with(SDK);
+        let sockets = if packages.mention_any(&TRANSPORT_WORDS, is_sdk)? {
+            WITH_SOCKETS
+        } else {
+            WITHOUT_SOCKETS
+        };
+        self.add("orama_added_sockets.go", sockets)
     }
 
-    /// Returns the import path of the SDK's client or its copy.
+    /// Returns the import path of the client's copy.
     fn add_client(&mut self, packages: &Dependencies) -> Result<String> {
-        if packages.dir(SDK_CLIENT).is_some() {
-            return Ok(SDK_CLIENT.to_owned());
-        }
-        let unwanted = packages
-            .dir(SDK)
-            .map(|sdk| sdk.join(DEFAULT_TRANSPORT_FILE));
-        if let Some(file) = unwanted.filter(|file| file.is_file()) {
-            self.paths.insert(file.display().to_string(), String::new());
-            return Ok(SDK_CLIENT.to_owned());
-        }
         let main = packages.main();
         let sdk_copy = main.map_or("..".to_owned(), |main| format!("{main}/{CLIENT_DIR}"));
         for (name, source) in CLIENT {
-            let lines = source
-                .lines()
-                .filter(|line| !line.starts_with("//go:build"));
-            let source = Vec::from_iter(lines).join("\n");
             let source = source.replace(&format!("\"{SDK}/"), &format!("\"{sdk_copy}/"));
             // The constraint sets the language version, which may be older in the program's go.mod.
             self.add(
                 &format!("{CLIENT_DIR}/{name}"),
-                &format!("//go:build go1.21\n\n{source}\n"),
+                &format!("//go:build go1.21\n\n{source}"),
             )?;
         }
-        for (package, variables) in SHARED_STATE {
-            let mut source = format!("package {package}\n\nimport _ \"unsafe\"\n\n");
-            source.extend(
-                variables
-                    .iter()
-                    .map(|name| format!("//go:linkname {name} {SDK}/internal/{package}.{name}\n")),
-            );
-            self.add(
-                &format!("{CLIENT_DIR}/internal/{package}/shared.go"),
-                &source,
-            )?;
-        }
+        self.add(
+            &format!("{CLIENT_DIR}/internal/turn/shared.go"),
+            SHARED_TURN,
+        )?;
         Ok(format!("{}/{CLIENT_DIR}/httpclient", main.unwrap_or(".")))
     }
 

@@ -7,7 +7,7 @@ use std::fmt::Write;
 use orama_proto::limits::{MIB, WASM_MAX_BYTES};
 use wasmparser::{KnownCustom, Name, Parser, Payload};
 
-use super::go_overlay::Dependencies;
+use super::go_packages::Dependencies;
 
 const PACKAGES_SHOWN: usize = 8;
 const DATA: &str = "data: types, strings and embedded files";
@@ -98,7 +98,9 @@ mod tests {
             function("gopkg.in_yaml_2ev3.emit", MIB / 4),
             function("main.main", 1),
         ));
-        let packages = Dependencies::parse("net/http\t/a\ngopkg.in/yaml.v3\t/b\napp\t/c\n");
+        let packages = Dependencies::parse(
+            "net/http\ttrue\t/a\ngopkg.in/yaml.v3\tfalse\t/b\napp\tfalse\t/c\n",
+        );
         let text = explain(40 * MIB, &module.unwrap(), &packages);
         let parts = Vec::from_iter(text.lines().skip(1).take(3).map(str::trim));
         assert_eq!(

@@ -2,14 +2,15 @@
 
 use std::fs;
 
+use super::go_patches::{CHOOSES_TRANSPORT, HAS_SOCKETS};
 use crate::function::project::Project;
 use crate::output::Output;
 
 /// Go keeps the names of all linked functions in a module, for its stack traces.
 const SERVES_LISTENER: &str = "net/http.(*Server).Serve\0";
 const USES_ADAPTER: &str = "orama/fn/web.";
-const DIALS: &str = "net/http.(*Transport).dialConn\0";
-const ROUND_TRIP_IS_REPLACED: &str = "net/http.(*Transport).checkForPlatform";
+const SENDS_REQUESTS: &str = "net/http.(*Transport).dialConn\0";
+const DIALS: &str = "net.(*Dialer).DialContext\0";
 
 pub(super) fn contains(module: &[u8], text: &str) -> bool {
     memchr::memmem::find(module, text.as_bytes()).is_some()
@@ -22,10 +23,14 @@ pub fn warn_of_sockets(module: &[u8], out: &mut Output) {
             "a function cannot listen on a port: replace http.ListenAndServe with web.Serve(handler) from orama/fn/web",
         );
     }
-    if contains(module, DIALS) && !contains(module, ROUND_TRIP_IS_REPLACED) {
+    if contains(module, SENDS_REQUESTS) && !contains(module, CHOOSES_TRANSPORT) {
         out.warn(
             "in this module, an http.Transport fails with \"Connection refused\", except for http.DefaultTransport \
              with orama/fn/httpclient imported; let orama build it, without build.command or -overlay",
+        );
+    } else if contains(module, DIALS) && !contains(module, HAS_SOCKETS) {
+        out.warn(
+            "in this module, net.Dial fails with \"Connection refused\"; let orama build it, without build.command or -overlay",
         );
     }
 }

@@ -1,5 +1,6 @@
 //! Go and TinyGo: runs them, and finds the inputs of a module.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,10 @@ use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::{Project, exports};
 use super::super::toolchain::{Tool, go_version};
-use super::go_overlay::{Dependencies, Overlay};
+use super::go_overlay::Overlay;
+use super::go_packages::Dependencies;
+use super::go_patches::{PATCHES, unsupported_release};
+use super::go_warnings::contains;
 use super::inputs::Inputs;
 use super::process_group::ProcessGroup;
 use super::{BUILT_MAX_BYTES, go_jumps, go_sizes, run_compiler};
@@ -85,14 +89,17 @@ impl<'a> Compiler<'a> {
         let takes_overlay = !self.is_tinygo && !flags.iter().any(|flag| flag.contains("-overlay"));
         let has_default_overlay =
             std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-overlay"));
-        let mut packages = Dependencies::parse("");
+        let mut packages = Dependencies::default();
         if takes_overlay && !has_default_overlay {
             packages = self.dependencies(project).await;
         }
-        build.overlay.add_secrets(&packages)?;
+        build.overlay.add_patches(&packages)?;
         build.overlay.add_transport(&packages)?;
-        if !build.run_with_warm_up(&packages).await? {
-            build.run().await?;
+        if !build.run_with_warm_up(&packages).await?
+            && let Err(error) = build.run().await
+        {
+            build.check_patches(&packages).await?;
+            return Err(error);
         }
         let read_module = || file_bytes(&project.dir.join(part), BUILT_MAX_BYTES);
         let mut bytes = read_module()?;
@@ -299,6 +306,10 @@ struct Build<'a> {
 
 impl Build<'_> {
     fn command(&self) -> Result<Command> {
+        self.command_with(&self.args)
+    }
+
+    fn command_with(&self, args: &[impl AsRef<OsStr>]) -> Result<Command> {
         let goroot = self.overlay.goroot.as_ref();
         let program = goroot.map_or_else(
             || self.compiler.program.to_owned(),
@@ -312,7 +323,7 @@ impl Build<'_> {
             // Go leaves its temporary files behind when it is stopped.
             command.env("GOTMPDIR", self.overlay.temporary_dir());
         }
-        command.args(&self.args).args(self.overlay.flag()?);
+        command.args(args).args(self.overlay.flag()?);
         Ok(command)
     }
 
@@ -325,13 +336,32 @@ impl Build<'_> {
         run_compiler(self.project, &mut self.command()?, name).await
     }
 
+    /// After a failed build, checks whether the patched packages are the cause.
+    async fn check_patches(&self, packages: &Dependencies) -> Result<()> {
+        let mut patched = Vec::from_iter(PATCHES.iter().map(|patch| patch.package));
+        patched.retain(|package| packages.get(package).is_some());
+        if patched.is_empty() {
+            return Ok(());
+        }
+        let mut command = self.command_with(&["build", "-trimpath"])?;
+        command.args(&patched).current_dir(&self.project.dir);
+        let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
+        let output = output.await.map_err(CliError::file("cannot run", "go"))?;
+        // Go prints this line before the compiler's errors in a package.
+        let has_failed = |package: &&str| contains(&output.stderr, &format!("# {package}\n"));
+        if patched.iter().any(has_failed) {
+            return Err(unsupported_release());
+        }
+        Ok(())
+    }
+
     /// Runs the build with the warm-up of `encoding/json`. Returns false if the program does not need it, or if that
     /// build fails. The plain build then reports the errors, if they are the program's.
     async fn run_with_warm_up(&mut self, packages: &Dependencies) -> Result<bool> {
         let manifest = &self.project.manifest;
         // A persistent instance fills its caches only once anyway.
         let is_unwanted = manifest.build.is_plain || manifest.spec.options.ws_persistent;
-        if is_unwanted || packages.dir("encoding/json").is_none() {
+        if is_unwanted || packages.get("encoding/json").is_none() {
             return Ok(false);
         }
         self.overlay.add_warm_up(packages)?;

@@ -5,22 +5,33 @@ package input
 import (
 	"io"
 	"os"
+	"time"
 )
 
-var isStreamed bool
+// streamed is nil unless the input is a stream.
+var streamed *os.File
 
 // reader has no Close, which would close stdin for the following invocations too.
 type reader struct{ io.Reader }
 
 // Open returns the input of the current invocation.
 func Open() io.Reader {
-	stream := openStream()
-	isStreamed = stream != nil
-	if isStreamed {
-		return reader{stream}
+	streamed = openStream()
+	if streamed != nil {
+		// The previous invocation may have set one.
+		streamed.SetReadDeadline(time.Time{})
+		return reader{streamed}
 	}
 	return reader{os.Stdin}
 }
 
 // IsStreamed reports whether the last call of Open returned a stream that other goroutines can run beside.
-func IsStreamed() bool { return isStreamed }
+func IsStreamed() bool { return streamed != nil }
+
+// SetDeadline limits the wait for a streamed input. Another input has arrived already.
+func SetDeadline(deadline time.Time) error {
+	if streamed == nil {
+		return nil
+	}
+	return streamed.SetReadDeadline(deadline)
+}

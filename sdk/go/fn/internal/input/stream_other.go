@@ -2,7 +2,7 @@
 
 package input
 
-import "io"
+import "os"
 
 // TinyGo cannot wait for a descriptor in its scheduler, so it reads a stream with the blocking reads of os.Stdin.
-func openStream() io.Reader { return nil }
+func openStream() *os.File { return nil }

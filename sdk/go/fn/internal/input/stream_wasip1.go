@@ -3,7 +3,6 @@
 package input
 
 import (
-	"io"
 	"os"
 	"syscall"
 	"unsafe"
@@ -18,7 +17,7 @@ func fdstatGet(descriptor uint32, stat unsafe.Pointer) uint32
 var stream *os.File
 
 // openStream returns nil if the input is not streamed.
-func openStream() io.Reader {
+func openStream() *os.File {
 	// A snapshot is taken at the first read. Without this one, it would record the type that follows.
 	syscall.Read(syscall.Stdin, nil)
 	// WASI's `fdstat`, whose first byte is the file type.

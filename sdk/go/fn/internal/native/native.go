@@ -1,4 +1,4 @@
-// Package native connects the SDK to the package fntest.
+// Package native connects the SDK to a temporary node, outside WebAssembly.
 package native
 
 // Call is a call of a host function outside WebAssembly.
@@ -26,5 +26,5 @@ type Error struct {
 	OutcomeUnknown bool   `json:"outcome_unknown"`
 }
 
-// Host gets every call if fntest is imported.
+// Host gets every call in a test that imports fntest, and in a program that imports web.
 var Host func(Call) Result

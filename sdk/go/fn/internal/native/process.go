@@ -1,4 +1,4 @@
-package fntest
+package native
 
 import (
 	"encoding/json"
@@ -8,8 +8,6 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
-
-	"orama/fn/internal/native"
 )
 
 // The CLI process that serves all tests of a package. It ends when this process does.
@@ -39,11 +37,12 @@ func startHost() error {
 	return nil
 }
 
-func send(test int64, call native.Call) (native.Result, error) {
+// Send makes a call in the namespace of a test.
+func Send(test int64, call Call) (Result, error) {
 	host.Lock()
 	defer host.Unlock()
 	var response struct {
-		native.Result
+		Result
 		Error string
 	}
 	if host.command == nil {
@@ -63,4 +62,23 @@ func send(test int64, call native.Call) (native.Result, error) {
 		fmt.Fprintln(os.Stderr, response.Warning)
 	}
 	return response.Result, nil
+}
+
+// Temporary returns a Host for a program that is no test. Its first call starts a node, which ends with the program.
+func Temporary() func(Call) Result {
+	begin := sync.OnceValues(func() (Result, error) { return Send(0, Call{Function: "test_begin"}) })
+	return func(call Call) Result {
+		result, err := begin()
+		if err == nil {
+			result, err = Send(result.Number, call)
+		}
+		if err != nil {
+			result = Result{LastError: &Error{Code: "UNAVAILABLE", Message: err.Error()}}
+			if call.Function == "storage_size" {
+				// 0 would be the size of an empty file.
+				result.Number = -1
+			}
+		}
+		return result
+	}
 }
