@@ -51,6 +51,8 @@ PATH="$sbin" command -v ip >/dev/null && PATH="$sbin" command -v tc >/dev/null |
 command -v setpriv >/dev/null && command -v nsenter >/dev/null || missing+=(util-linux)
 # The tests of full disks mount a tmpfs.
 command -v mount >/dev/null || missing+=(mount)
+# The differential test of Go compares with the usual SQLite driver.
+[ -d /usr/share/gocode/src/github.com/mattn/go-sqlite3 ] || missing+=(golang-github-mattn-go-sqlite3-dev)
 # The baselines for the benchmarks of writes, pub/sub and the cache.
 if [ "$mode" = --benches ]; then
     command -v etcd >/dev/null || missing+=(etcd-server)

@@ -10,6 +10,8 @@ mod durable;
 mod event_backlog;
 mod events;
 mod forged_events;
+mod go_differential;
+mod go_process;
 mod go_projects;
 mod guests_c;
 mod guests_go;

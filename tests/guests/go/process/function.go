@@ -1,0 +1,172 @@
+// A web server for what has no native counterpart: the end of an invocation, its limits, and its start.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"runtime"
+	"strconv"
+	"syscall"
+	"time"
+
+	"orama/fn"
+	_ "orama/fn/fnsql"
+	"orama/fn/web"
+)
+
+var (
+	db, _    = sql.Open("orama", "")
+	greeting = flag.String("greeting", "default", "")
+	requests int
+)
+
+func main() {
+	flag.Parse()
+	switch os.Getenv("START") {
+	case "fail":
+		db.Ping()
+		fmt.Fprintln(os.Stderr, "the setting is missing")
+		os.Exit(1)
+	case "return":
+		fmt.Println("connecting to private-address")
+		return
+	case "write":
+		record("started")
+		os.Exit(1)
+	}
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	db.SetConnMaxLifetime(time.Hour)
+	go sleepForever()
+	http.HandleFunc("POST "+web.CronPath, func(http.ResponseWriter, *http.Request) { record("tick") })
+	http.HandleFunc("/{route}", func(w http.ResponseWriter, r *http.Request) {
+		requests++
+		w.Header().Set("Requests", strconv.Itoa(requests))
+		fmt.Fprint(w, routes[r.PathValue("route")](r.URL.RawQuery))
+	})
+	web.Serve(nil)
+}
+
+func record(text string) {
+	if _, err := db.Exec("INSERT INTO done VALUES (?)", text); err != nil {
+		panic(err)
+	}
+}
+
+func sleepForever() {
+	for {
+		time.Sleep(time.Second)
+	}
+}
+
+// awaitRelease returns once the test has inserted its row.
+func awaitRelease(pause func()) {
+	for db.QueryRow("SELECT 1 FROM done WHERE text = 'release'").Scan(new(int)) != nil {
+		pause()
+	}
+}
+
+var routes = map[string]func(query string) any{
+	"greeting": func(string) any { return *greeting },
+	"query": func(string) any {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		return db.QueryRowContext(ctx, "SELECT 1").Scan(new(int))
+	},
+	"later": func(name string) any {
+		go func() {
+			awaitRelease(func() { time.Sleep(5 * time.Millisecond) })
+			<-time.After(5 * time.Millisecond)
+			fmt.Println("printed later")
+			record(name)
+			panic("after the response")
+		}()
+		return "accepted"
+	},
+	"timer": func(string) any {
+		time.AfterFunc(20*time.Millisecond, func() { record("timer") })
+		_, cancel := context.WithTimeout(context.Background(), time.Minute)
+		_ = cancel
+		return "set"
+	},
+	"idle": func(address string) any {
+		go func() {
+			for range time.Tick(time.Second) {
+			}
+		}()
+		go func() { <-make(chan int) }()
+		go func() { time.Sleep(time.Hour) }()
+		_, err := net.Dial("tcp", address)
+		return err
+	},
+	"dial": func(address string) any {
+		connection, err := net.Dial("tcp", address)
+		if err == nil {
+			connection.Close()
+		}
+		return err
+	},
+	"udp": func(address string) any {
+		_, err := net.Dial("udp", address)
+		return err
+	},
+	"files": func(action string) any {
+		entries, _ := os.ReadDir(os.TempDir())
+		switch action {
+		case "keep":
+			os.WriteFile("/tmp/kept", []byte("private"), 0o600)
+		case "remove":
+			os.WriteFile("/tmp/removed", make([]byte, 1<<20), 0o600)
+			os.Remove("/tmp/removed")
+		}
+		return len(entries)
+	},
+	"fill": func(string) any {
+		file, _ := os.CreateTemp("", "")
+		megabytes, chunk := 0, make([]byte, 1<<20)
+		_, err := file.Write(chunk)
+		for ; err == nil; _, err = file.Write(chunk) {
+			megabytes++
+		}
+		return fmt.Sprint(megabytes, errors.Is(err, syscall.ENOSPC), errors.Is(os.WriteFile("/a", nil, 0o600), syscall.EROFS))
+	},
+	"garbage": func(megabytes string) any {
+		count, _ := strconv.Atoi(megabytes)
+		live := make([]*[128]*int, count<<10)
+		for i := range 200 << 10 {
+			live[i%len(live)] = new([128]*int)
+		}
+		runtime.KeepAlive(live)
+		return "done"
+	},
+	"spin":  func(string) any { return spin() },
+	"sleep": func(string) any { return doze() },
+	"call":  func(string) any { return callSleeper() },
+}
+
+//go:noinline
+func spin() (count int) {
+	for ; count >= 0; count++ {
+	}
+	return count
+}
+
+//go:noinline
+func doze() bool {
+	time.Sleep(time.Hour)
+	return true
+}
+
+//go:noinline
+func callSleeper() error {
+	_, err := fn.InvokeBytes("sleeper", nil)
+	return err
+}
