@@ -98,7 +98,9 @@ func useFile(step cases.FileStep, root string, handle **os.File) (result any, er
 	case "remove":
 		return nil, os.Remove(path)
 	case "remove all":
-		return os.RemoveAll(path) != nil, nil
+		// Under a file, its error depends on the release of Go.
+		os.RemoveAll(path)
+		return nil, nil
 	case "rename":
 		return os.Rename(path, filepath.Join(root, step.Other)) != nil, nil
 	}
