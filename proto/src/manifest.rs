@@ -234,6 +234,13 @@ impl Manifest {
                 spec.env_vars.insert(key.clone(), text.to_owned());
             }
         }
+        // Other lists may be a single name, but nobody splits this one at its spaces.
+        if let Some(Yaml::Text(_)) = map.get("args") {
+            return Err(invalid(
+                "args",
+                "must be a list, such as [-port, \"80\"]".into(),
+            ));
+        }
         spec.options = KnownOptions::from_manifest(map)?.into();
         let triggers = map.get("triggers").map(triggers).transpose()?;
         let mut build = BuildSettings::default();

@@ -213,6 +213,20 @@ fn unknown_keys_get_a_suggestion() {
 }
 
 #[test]
+fn args_are_a_list_of_strings_within_a_limit() {
+    let too_long = format!("[{}]", "a".repeat(crate::limits::ARGS_MAX_BYTES));
+    for (args, expected) in [
+        ("-port 80", "must be a list"),
+        ("[[a]]", "list of strings"),
+        ("[\"a\\0\"]", "NUL"),
+        (&too_long, "the limit is"),
+    ] {
+        let problem = problem(&format!("name: f\nargs: {args}"));
+        assert!(problem.contains(expected), "{problem}");
+    }
+}
+
+#[test]
 fn read_consistency_is_validated() {
     Manifest::parse("name: f\nread_consistency: session").unwrap();
     assert!(problem("name: f\nread_consistency: weak").contains("must be linearizable or session"));
@@ -234,7 +248,7 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""navigation_prefers_assets":true,"pages_project":false},"client_ip_header":true,"own_paths":true,"#,
         r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session","private_versions":true,"#,
         r#""stream_request":true,"long_requests":true,"durable_objects":["Counter"],"kv_local_reads":true,"#,
-        r#""run_retention":0,"ws_ping":"ping","ws_pong":"pong"}"#
+        r#""run_retention":0,"ws_ping":"ping","ws_pong":"pong","args":["-v"]}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();

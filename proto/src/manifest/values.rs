@@ -44,7 +44,7 @@ impl FromYaml for Vec<String> {
             Yaml::Text(name) => Ok(name.clone()),
             other => Err(invalid(
                 key,
-                format!("must be a list of names (got {other})"),
+                format!("must be a list of strings; put {other} in quotes if it is one"),
             )),
         };
         match value {
