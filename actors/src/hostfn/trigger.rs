@@ -35,9 +35,7 @@ fn check_event(caller: &mut Caller<'_, Guest>) -> HostResult<()> {
 fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
     let guest = caller.data_mut();
     guest.event_guard.asked_for_trigger();
-    // A web server may handle other triggers before `web.Serve`.
-    guest.is_starting_server &= guest.kind.has_client_input(guest.trigger, guest.lineage);
-    match guest.trigger {
+    let number = match guest.trigger {
         // An outsider's asynchronous invocation must not pass for a function's.
         Trigger::Function
             if guest.lineage.call_depth == 0
@@ -56,5 +54,8 @@ fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
         Trigger::Workflow => 5,
         Trigger::Queue => 6,
         Trigger::Object => 7,
-    }
+    };
+    // A web server may handle anything but a request or a frame without `web.Serve`.
+    guest.is_starting_server &= number <= 1;
+    number
 }

@@ -51,6 +51,7 @@ impl EventGuard {
 impl Guest {
     /// Stops a guest that is about to act, and has not asked.
     pub(crate) fn check_event_guard(&mut self) -> wasmtime::Result<()> {
+        self.has_acted = true;
         // The top level of a script has no input.
         if matches!(self.event_guard, EventGuard::Open | EventGuard::Engine) {
             return Ok(());

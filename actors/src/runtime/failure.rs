@@ -81,7 +81,10 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
         guest.send_stdout_to_log();
     }
     match error.downcast_ref::<Stop>() {
-        Some(Stop::Exit(0)) if guest.is_starting_server => {
+        // One that has acted may have run as a job, which a retry would repeat.
+        Some(Stop::Exit(0))
+            if guest.is_starting_server && (guest.is_start_check || !guest.has_acted) =>
+        {
             let detail = format!("main ended before web.Serve. {}", end_of_output(guest));
             let detail = detail.trim_end().to_owned();
             return Err(GuestError::Exit { code: 0, detail });

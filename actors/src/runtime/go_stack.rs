@@ -47,7 +47,10 @@ fn position(memory: &[u8], running: &[u32]) -> Vec<String> {
     let Some(table) = Table::find(memory) else {
         return Vec::new();
     };
-    let names = table.names(running.iter().map(|index| u64::from(*index)));
+    // The frames outside the scheduler's are those of whichever goroutine ran last.
+    let is_switch = |function| table.name(function).is_some_and(|it| it == "runtime.mcall");
+    let running = running.iter().map(|index| u64::from(*index));
+    let names = table.names(running.take_while(|function| !is_switch(*function)));
     // If only the scheduler runs, the handler is waiting.
     if names.is_empty() {
         table.names(table.waiting_handler().unwrap_or_default().into_iter())

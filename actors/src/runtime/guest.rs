@@ -146,8 +146,12 @@ pub(crate) struct Guest {
     pub(crate) becomes_snapshot: bool,
     /// Whether this run checks a program's start before it is published.
     pub(crate) is_start_check: bool,
-    /// Whether it is a web server that has not looked at its request yet.
+    /// Whether it is a web server that has not looked at a client's request yet.
     pub(crate) is_starting_server: bool,
+    /// Whether it has called a host function that may have an effect.
+    pub(super) has_acted: bool,
+    /// Whether the instance has turned to its first request.
+    has_reached_request: bool,
     /// Whether the module may be a standard Go program.
     pub(super) may_be_go: bool,
     /// Where such a program has recently been found. See [`super::go_stack`].
@@ -230,6 +234,11 @@ impl Guest {
     /// Notes that the guest turns to its request, where the check of its start ends.
     pub(crate) fn reach_request(&mut self) -> Result<(), Stop> {
         self.is_starting_server = false;
+        if !std::mem::replace(&mut self.has_reached_request, true)
+            && let Some(files) = &mut self.files
+        {
+            files.end_start();
+        }
         if self.is_start_check {
             return Err(Stop::Started);
         }
@@ -308,6 +317,7 @@ impl Guest {
         *self = next;
         self.may_be_go = may_be_go;
         self.files = files;
+        self.has_reached_request = true;
         self.wants_env = wants_env;
         self.wants_secrets = wants_secrets;
         self.stacks = stacks;
@@ -378,6 +388,8 @@ impl Guest {
             becomes_snapshot: false,
             is_start_check: false,
             is_starting_server: false,
+            has_acted: false,
+            has_reached_request: false,
             may_be_go: false,
             running_functions: Vec::new(),
             wants_env: false,

@@ -363,7 +363,8 @@ impl PreparedModule {
         guest.wants_env = self.wants_env;
         guest.wants_secrets = self.wants_secrets;
         guest.may_be_go = self.may_be_go;
-        guest.is_starting_server = self.is_web_server;
+        guest.is_starting_server =
+            self.is_web_server && guest.kind.has_client_input(guest.trigger, guest.lineage);
         if self.serves_objects && guest.event_guard == EventGuard::Program {
             guest.event_guard = EventGuard::Objects;
         }

@@ -19,11 +19,13 @@ use super::{Runtime, run, warm_memory};
 /// A program that takes longer has passed.
 const TIME_MAX: Duration = Duration::from_secs(10);
 /// The host functions that change nothing, and do not concern the request. Those for SQL stop at a write themselves.
-const READS: [&str; 17] = [
+const READS: [&str; 19] = [
     "ca_certificates",
     "cache_get",
     "db_interactive",
+    "db_query",
     "db_query_batch",
+    "db_query_v2",
     "db_typed_statements",
     "find_env",
     "find_variable",

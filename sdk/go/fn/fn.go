@@ -73,9 +73,10 @@ func serve(invoke func() error) {
 // withGoroutines lets the goroutines that invoke starts finish, also after a panic. A failure is reported by the exit
 // code, so its caller waits for them.
 func withGoroutines(invoke func() error) (areLeft bool, err error) {
-	goroutines, hasSucceeded := beforeHandler(), false
+	beginHandler()
+	hasSucceeded := false
 	defer func() {
-		areLeft = goroutines.finish(func() {
+		areLeft = finishGoroutines(func() {
 			if hasSucceeded {
 				sendResponse()
 			}

@@ -20,31 +20,32 @@ const (
 	pauseMax      = 32 * time.Millisecond
 )
 
-// goroutines describes those that exist before a handler runs.
-type goroutines struct {
-	count  int
-	newest uint64
-}
+// goroutinesBefore is their number when the latest handler began.
+var goroutinesBefore int
 
-func beforeHandler() goroutines {
+func beginHandler() {
+	if goroutinesBefore == 0 && runtime.NumGoroutine() > 1 {
+		// As in a server that waits for its first request, main's goroutines get to start.
+		runtime.Gosched()
+	}
+	goroutinesBefore = runtime.NumGoroutine()
 	scheduler.Restart()
-	if scheduler.Begin == nil {
-		return goroutines{count: runtime.NumGoroutine()}
+	if scheduler.Begin != nil {
+		scheduler.Begin()
 	}
-	return goroutines{newest: scheduler.Begin()}
 }
 
-// finish waits for the goroutines that the handler has started, and reports whether any is left. If one has work, it
-// first calls respond.
-func (before goroutines) finish(respond func()) (areLeft bool) {
+// finishGoroutines waits for the work that the handler has started, and reports whether any is left. If it has to wait,
+// it first calls respond.
+func finishGoroutines(respond func()) (areLeft bool) {
 	if scheduler.Visit == nil {
-		return before.finishWithoutList()
+		return countGoroutines()
 	}
-	found := before.survey(libraryGrace)
+	found := survey(libraryGrace)
 	if found.isBusy && !found.isOwnBusy {
 		// Those of database/sql only need a turn to end.
 		runtime.Gosched()
-		found = before.survey(libraryGrace)
+		found = survey(libraryGrace)
 	}
 	if found.isBusy {
 		respond()
@@ -52,29 +53,29 @@ func (before goroutines) finish(respond func()) (areLeft bool) {
 		for pause := time.Nanosecond; found.isBusy && timeLeft() > timeoutMargin; {
 			time.Sleep(pause)
 			pause = min(max(2*pause, time.Millisecond), pauseMax)
-			found = before.survey(libraryGrace - time.Since(started))
+			found = survey(libraryGrace - time.Since(started))
 		}
 	}
 	if len(found.unfinished) > 0 {
 		slices.Sort(found.unfinished)
-		LogWarn("goroutines cannot finish within the function's timeout, so their work is lost:",
+		LogError("goroutines cannot finish within the function's timeout, so their work is lost:",
 			strings.Join(slices.Compact(found.unfinished), ", "))
 	}
 	return found.areLeft
 }
 
-func (before goroutines) finishWithoutList() (areLeft bool) {
-	if runtime.NumGoroutine() > before.count {
+func countGoroutines() (areLeft bool) {
+	if runtime.NumGoroutine() > goroutinesBefore {
 		runtime.Gosched()
 	}
-	areLeft = runtime.NumGoroutine() > before.count
+	areLeft = runtime.NumGoroutine() > goroutinesBefore
 	if areLeft && runtime.GOARCH == "wasm" {
 		LogWarn("the handler has left goroutines behind, which only a module that the CLI has built waits for")
 	}
 	return areLeft
 }
 
-// findings describes the goroutines that a handler has started.
+// findings describes the work that a handler has started.
 type findings struct {
 	areLeft, isBusy, isOwnBusy bool
 	// unfinished names the program's own functions in goroutines that have work.
@@ -82,21 +83,25 @@ type findings struct {
 }
 
 // survey counts a library's goroutine that waits as busy only if grace is left.
-func (before goroutines) survey(grace time.Duration) (found findings) {
-	scheduler.Visit(before.newest, func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool {
+func survey(grace time.Duration) (found findings) {
+	hasOwnGoroutine := false
+	scheduler.Visit(func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool {
 		g := describe(stack)
-		if g.isHarmless {
+		// It only expires the connections of database/sql.
+		if g.isCleaner {
 			return true
 		}
 		found.areLeft = true
-		limit := grace
-		if g.own != "" {
+		hasOwnGoroutine = hasOwnGoroutine || g.own != ""
+		var limit time.Duration
+		// Timers come last. A goroutine may wait for a context, but a forgotten cancel alone is no reason to wait.
+		if g.own != "" || g.isDeadline && hasOwnGoroutine {
 			limit = timeLeft() - timeoutMargin
-		} else if !g.isOfLibrary {
-			limit = 0
+		} else if g.isOfLibrary {
+			limit = grace
 		}
 		// A call may wait for a reply that another goroutine reads.
-		waitsForIO = waitsForIO || g.waitsInCall && anyWaitsForIO()
+		waitsForIO = waitsForIO || g.waitsInCall && scheduler.AnyWaitsForIO()
 		wakesInTime := wakesIn >= 0 && time.Duration(wakesIn) < limit
 		isBusy := isReady || g.sendsRequest || waitsForIO && limit > 0 || wakesInTime
 		found.isBusy = found.isBusy || isBusy
@@ -109,25 +114,18 @@ func (before goroutines) survey(grace time.Duration) (found findings) {
 	return found
 }
 
-func anyWaitsForIO() (found bool) {
-	scheduler.Visit(0, func(_, waitsForIO bool, _ int64, _ []uintptr) bool {
-		found = waitsForIO
-		return !found
-	})
-	return found
-}
-
 // goroutine is what a stack tells.
 type goroutine struct {
-	// own is the outermost of the program's own functions, which is usually its creator.
+	// own is the innermost of the program's own functions.
 	own string
 	// isOfLibrary is false if it has only functions of the standard library and the SDK.
 	isOfLibrary bool
 	// waitsInCall is true if the program's function waits in that of a library, and not for a channel or a lock of its own.
 	waitsInCall  bool
 	sendsRequest bool
-	// isHarmless is true if it only expires a context or the connections of database/sql.
-	isHarmless bool
+	isCleaner    bool
+	// isDeadline is true for the timer of a context.
+	isDeadline bool
 }
 
 func describe(stack []uintptr) (g goroutine) {
@@ -138,16 +136,22 @@ func describe(stack []uintptr) (g goroutine) {
 		name := frame.Function
 		root, _, hasPath := strings.Cut(name, "/")
 		switch {
-		case isOwnFunction(name):
-			g.waitsInCall = g.waitsInCall || g.own == "" && hasPassedLibrary
-			g.own = name
 		case strings.HasPrefix(name, "runtime.") || strings.HasPrefix(name, "sync.") || root == "internal":
+		case root == "database":
+			// This is the common case, which needs no build information.
+			hasPassedLibrary = true
+			g.isCleaner = g.isCleaner || strings.HasPrefix(name, "database/sql.(*DB).startCleaner")
+		case isOwnFunction(name):
+			if g.own == "" {
+				g.own, g.waitsInCall = name, hasPassedLibrary
+			}
 		default:
 			hasPassedLibrary = true
-			g.isOfLibrary = g.isOfLibrary || hasPath && strings.Contains(root, ".")
+			// The path of a file has its module's version, except in a workspace.
+			isInModule := strings.Contains(frame.File, "@") || hasPath && strings.Contains(root, ".")
+			g.isOfLibrary = g.isOfLibrary || isInModule && !strings.HasPrefix(name, "orama/fn")
 			g.sendsRequest = g.sendsRequest || name == "net/http.(*Client).do"
-			g.isHarmless = g.isHarmless || strings.HasPrefix(name, "database/sql.(*DB).startCleaner") ||
-				len(stack) == 1 && strings.HasPrefix(name, "context.WithDeadline")
+			g.isDeadline = len(stack) == 1 && strings.HasPrefix(name, "context.WithDeadline")
 		}
 	}
 	return g

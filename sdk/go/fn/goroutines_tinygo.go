@@ -4,9 +4,9 @@ package fn
 
 import "runtime"
 
-// goroutines is their number, since TinyGo cannot list them.
-type goroutines int
+// TinyGo can only count its goroutines.
+var goroutinesBefore int
 
-func beforeHandler() goroutines { return goroutines(runtime.NumGoroutine()) }
+func beginHandler() { goroutinesBefore = runtime.NumGoroutine() }
 
-func (before goroutines) finish(func()) (areLeft bool) { return beforeHandler() > before }
+func finishGoroutines(func()) (areLeft bool) { return runtime.NumGoroutine() > goroutinesBefore }

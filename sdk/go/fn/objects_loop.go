@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"orama/fn/internal/kinds"
+	"orama/fn/internal/scheduler"
 	"orama/fn/internal/turn"
 )
 
@@ -35,6 +36,8 @@ func ServeObjects(classes ...AnyClass) {
 	if Trigger() != TriggerObject {
 		return
 	}
+	// A call of another goroutine would end the turn, and commit a part of a handler's writes.
+	scheduler.NeverYields = true
 	class, object := parseSelf(takeResult(lockHost(), durableSelf()))
 	turn.Hook = object.sealTurn
 	mailbox := operation(takeNumber(lockHost(), durableMailboxStart()))

@@ -8,8 +8,6 @@ import (
 	"runtime"
 	"strconv"
 	"time"
-
-	"orama/fn/internal/scheduler"
 )
 
 // Object is a running Durable Object: its identity, storage, alarm and sockets. Use it only inside a handler.
@@ -189,9 +187,6 @@ func (o *Object) Transaction(change func() error) error {
 	if err := needsNode(); err != nil {
 		return err
 	}
-	// Another goroutine's writes would join the transaction.
-	scheduler.Exclusive++
-	defer func() { scheduler.Exclusive-- }()
 	changeTransaction(begin)
 	o.transactions++
 	end := uint32(rollBack)

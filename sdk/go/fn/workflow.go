@@ -268,6 +268,7 @@ func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 		isUnknown := response.Details.OutcomeUnknown == true
 		return response, &Error{Call: "step " + r.Name, Code: code, Message: message, OutcomeUnknown: isUnknown}
 	case "suspended":
+		finishGoroutines(func() {})
 		os.Stdout.Write(report("suspend", response.Until))
 		os.Exit(0)
 	case "aborted":

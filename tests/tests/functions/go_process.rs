@@ -15,7 +15,7 @@ async fn module() -> Vec<u8> {
     guests::prepare_go_for_http();
     let orama = Orama::new();
     let dir = orama.home().join("f");
-    guests::go_project("process", &dir, &[]);
+    guests::go_project("process", &dir, &[("shared", "./shared")]);
     orama.ok_in(&dir, &["function", "build"]).await;
     fs::read(dir.join("function.wasm")).unwrap()
 }
@@ -89,13 +89,17 @@ async fn goroutines_finish_after_the_response_and_nothing_reaches_the_next_calle
         format!("{} {}", reply.header("requests"), reply.text())
     };
     assert_eq!(requests("query").await, "1 <nil>");
-    assert_eq!(requests("files?remove").await, "2 0");
+    assert_eq!(requests("files?remove").await, "2 1");
     assert_eq!(requests(&format!("dial?localhost:{port}")).await, "3 <nil>");
-    assert_eq!(requests("files?keep").await, "4 0");
-    assert_eq!(requests("files").await, "1 0");
+    assert_eq!(requests("files?keep").await, "4 1");
+    assert_eq!(requests("files?change").await, "1 1");
+    assert_eq!(requests("files").await, "1 1");
     assert_eq!(requests("timer").await, "2 set");
-    assert!(has_done(&shop, "timer").await);
-    assert_eq!(requests("fill").await, "3 31 true true");
+    for work in ["timer", "debounce", "queued", "deadline", "library"] {
+        assert!(has_done(&shop, work).await, "{work}");
+    }
+    assert_eq!(requests("context").await, "3 set");
+    assert_eq!(requests("fill").await, "1 31 true true");
 
     // The record comes long before the timeout, so nothing idle is awaited.
     let idle = get(&shop, &format!("idle?localhost:{port}")).await;
@@ -211,8 +215,20 @@ async fn a_program_that_ends_before_it_serves_is_not_published() {
     assert!(!reply.text().contains("private"), "{}", reply.text());
     assert!(log(&record_of(&shop, &reply).await).contains("private-address"));
 
-    shop.deploy(deploy().env("START", "write")).await;
-    assert!(!has_done(&shop, "started").await);
+    shop.deploy(deploy().env("START", "job")).await;
+    assert!(!has_done(&shop, "job").await);
+    let reply = get(&shop, "a").await.expect(200);
+    assert!(!reply.text().contains("private") && has_done(&shop, "job").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_goroutine_does_not_commit_a_part_of_an_objects_writes() {
+    let node = Node::start().await;
+    let shop = shop(&node).await;
+    let deploy = Deploy::new("f", &module().await).timeout(300);
+    shop.deploy(deploy.metadata("durable_objects", json!(["Account"])))
+        .await;
+    assert_eq!(get(&shop, "object").await.text(), "true false");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -240,7 +256,7 @@ async fn built_natively_it_listens_and_has_a_database() {
     guests::prepare_go_for_http();
     let orama = Orama::new();
     let dir = orama.home().join("f");
-    guests::go_project("process", &dir, &[]);
+    guests::go_project("process", &dir, &[("shared", "./shared")]);
     let mut go = tokio::process::Command::new(guests::go_toolchain());
     go.args(["build", "-o", "native"]).current_dir(&dir);
     let built = go.envs(guests::go_environment()).output().await.unwrap();
@@ -248,6 +264,7 @@ async fn built_natively_it_listens_and_has_a_database() {
     let program = orama.binary(dir.join("native"));
     let mut native = program.command(&dir, &[]);
     native.env("ORAMA_BIN", orama_tests::orama_binary());
+    native.env("TMPDIR", &dir);
     let native = native.env("PORT", "0").stderr(Stdio::piped()).spawn();
     let mut native = native.unwrap();
     let mut log = BufReader::new(native.stderr.take().unwrap()).lines();

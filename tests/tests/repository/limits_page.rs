@@ -56,6 +56,7 @@ fn constant(name: &str) -> Option<u64> {
         DURABLE_TURN_MAX_BYTES,
         DURABLE_VALUE_MAX_BYTES,
         ENV_TOTAL_MAX_BYTES,
+        ARGS_MAX_BYTES,
         ENV_VARS_MAX,
         EPHEMERAL_KEYS_MAX,
         EPHEMERAL_PAYLOAD_MAX_BYTES,

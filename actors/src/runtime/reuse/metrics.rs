@@ -21,7 +21,7 @@ pub(super) enum Discard {
     Unloaded,
     Memory,
     Slots,
-    /// It has left a file in `/tmp`, or open.
+    /// It has left a change in `/tmp`, or an open file.
     Files,
 }
 

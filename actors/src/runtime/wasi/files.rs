@@ -65,9 +65,14 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Whether a file exists or is open.
+    /// Notes that the guest turns to its first request.
+    pub(crate) fn end_start(&mut self) {
+        self.tree.end_start();
+    }
+
+    /// Whether a file is open, or a request has left a change.
     pub(crate) fn are_left(&self) -> bool {
-        !self.tree.is_empty() || !self.handles.is_empty()
+        !self.tree.is_as_at_start() || !self.handles.is_empty()
     }
 }
 
@@ -379,7 +384,7 @@ impl Open<'_> {
     fn set_time(&mut self, inode: Inode, time: u64, flags: u32) -> Done {
         const GIVEN: u32 = 4;
         const NOW: u32 = 8;
-        let entry = self.files.tree.entry(inode)?;
+        let entry = self.files.tree.change(inode)?;
         if flags & NOW != 0 {
             entry.modified = self.now;
         } else if flags & GIVEN != 0 {

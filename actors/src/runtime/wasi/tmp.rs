@@ -68,6 +68,9 @@ pub(super) struct Tree {
     /// Directories with their entries. A listing continues by this order, also if entries are removed meanwhile.
     children: BTreeSet<(Inode, Inode)>,
     last: Inode,
+    /// The last entry from before the first request, once there is one.
+    last_of_start: Option<Inode>,
+    has_changed_start: bool,
 }
 
 impl Default for Tree {
@@ -87,6 +90,8 @@ impl Default for Tree {
             names: BTreeMap::new(),
             children: BTreeSet::new(),
             last: TMP,
+            last_of_start: None,
+            has_changed_start: false,
         };
         tree.link(TMP, ROOT, b"tmp");
         tree
@@ -94,8 +99,21 @@ impl Default for Tree {
 }
 
 impl Tree {
-    pub(super) fn is_empty(&self) -> bool {
-        self.listing(TMP, 0).next().is_none()
+    /// Notes that the entries so far belong to the program's start, and to no caller.
+    pub(super) fn end_start(&mut self) {
+        self.last_of_start = Some(self.last);
+    }
+
+    /// Whether it has exactly what the program's start has left.
+    pub(super) fn is_as_at_start(&self) -> bool {
+        let last = self.last_of_start.unwrap_or(TMP);
+        !self.has_changed_start && self.entries.keys().all(|inode| *inode <= last)
+    }
+
+    /// An entry that is about to change.
+    pub(super) fn change(&mut self, inode: Inode) -> Result<&mut Entry, Errno> {
+        self.has_changed_start |= Some(inode) <= self.last_of_start;
+        self.entry(inode)
     }
 
     pub(super) fn entry(&mut self, inode: Inode) -> Result<&mut Entry, Errno> {
@@ -180,7 +198,7 @@ impl Tree {
         account: &mut MemoryAccount,
     ) -> Result<&mut [u8], WasiError> {
         let size = usize::try_from(size).map_err(|_| Errno::NOSPC)?;
-        let entry = self.entry(inode)?;
+        let entry = self.change(inode)?;
         let content = entry.content.as_mut().ok_or(Errno::ISDIR)?;
         if size >= content.len() {
             charge(account, size - content.len())?;
@@ -262,6 +280,7 @@ impl Tree {
     }
 
     fn unlink(&mut self, inode: Inode) {
+        self.has_changed_start |= Some(inode) <= self.last_of_start;
         if let Some(entry) = self.entries.get_mut(&inode)
             && let Some(directory) = entry.parent.take()
         {

@@ -185,8 +185,8 @@ const RUST: Template = Template {
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
         "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"
         "src/objects/stub.rs" "src/objects/tests.rs" "src/objects/values.rs" "src/request.rs" "src/sockets.rs"
-        "src/storage.rs" "src/tcp.rs" "src/streaming.rs" "src/testing.rs" "src/testing/fakes.rs" "src/tests.rs" "src/typed.rs"
-        "src/typed/encoding.rs" "src/typed/rows.rs" "src/typed/tests.rs" "src/workflow.rs"),
+        "src/storage.rs" "src/streaming.rs" "src/tcp.rs" "src/testing.rs" "src/testing/fakes.rs" "src/tests.rs"
+        "src/typed.rs" "src/typed/encoding.rs" "src/typed/rows.rs" "src/typed/tests.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
         (RUST_TESTS.0, "its tests: cargo test"),

@@ -44,7 +44,10 @@ func transport(given cases.Call, report report) http.RoundTripper {
 	case "uncompressed":
 		return &http.Transport{DisableCompression: true}
 	case "proxy":
-		return &http.Transport{Proxy: http.ProxyURL(must(url.Parse(given.Proxy)))}
+		return &http.Transport{Proxy: func(request *http.Request) (*url.URL, error) {
+			report("asked for a proxy", request.URL)
+			return url.Parse(given.Proxy)
+		}}
 	case "insecure":
 		return &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	case "other name":

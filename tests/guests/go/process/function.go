@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"syscall"
@@ -19,16 +20,36 @@ import (
 	"orama/fn"
 	_ "orama/fn/fnsql"
 	"orama/fn/web"
+	"shared"
 )
 
 var (
 	db, _    = sql.Open("orama", "")
 	greeting = flag.String("greeting", "default", "")
 	requests int
+	jobs     = make(chan string, 1)
+	debounce *time.Timer
 )
+
+// account has a method whose write must not be committed.
+var account = fn.Class[*fn.Object]{
+	Name: "Account",
+	New:  func(object *fn.Object) (*fn.Object, error) { return object, nil },
+	Methods: fn.Methods[*fn.Object]{
+		"fail": fn.Method0(func(object *fn.Object) (any, error) {
+			go fn.CacheIncrement("calls", 1, time.Minute)
+			for start := time.Now(); time.Since(start) < 10*time.Millisecond; {
+				object.Put("debit", 1)
+			}
+			panic("in the middle")
+		}),
+		"has": fn.Method0(func(object *fn.Object) (bool, error) { return object.Get("debit", new(int)) }),
+	},
+}
 
 func main() {
 	flag.Parse()
+	fn.ServeObjects(account)
 	switch os.Getenv("START") {
 	case "fail":
 		db.Ping()
@@ -37,15 +58,27 @@ func main() {
 	case "return":
 		fmt.Println("connecting to private-address")
 		return
-	case "write":
-		record("started")
-		os.Exit(1)
+	case "job":
+		record("job")
+		fmt.Println("private result")
+		return
 	}
+	os.WriteFile(filepath.Join(os.TempDir(), "from-main"), []byte("settings"), 0o600)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	db.SetConnMaxLifetime(time.Hour)
-	go sleepForever()
+	go func() {
+		go sleepForever()
+		for text := range jobs {
+			time.Sleep(5 * time.Millisecond)
+			record(text)
+		}
+	}()
+	debounce = time.AfterFunc(time.Hour, func() { record("debounce") })
+	var again func()
+	again = func() { time.AfterFunc(time.Millisecond, again) }
+	again()
 	http.HandleFunc("POST "+web.CronPath, func(http.ResponseWriter, *http.Request) { record("tick") })
 	http.HandleFunc("/{route}", func(w http.ResponseWriter, r *http.Request) {
 		requests++
@@ -93,9 +126,30 @@ var routes = map[string]func(query string) any{
 	},
 	"timer": func(string) any {
 		time.AfterFunc(20*time.Millisecond, func() { record("timer") })
-		_, cancel := context.WithTimeout(context.Background(), time.Minute)
-		_ = cancel
+		debounce.Reset(20 * time.Millisecond)
+		jobs <- "queued"
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+			defer cancel()
+			<-ctx.Done()
+			record("deadline")
+		}()
+		shared.Later(record)
 		return "set"
+	},
+	"context": func(string) any {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		context.AfterFunc(ctx, cancel)
+		return "set"
+	},
+	"object": func(string) any {
+		stub, _ := fn.ObjectsOf("f", "Account").Named("a")
+		var has bool
+		failure := stub.Call("fail", nil)
+		// A call fails while the object is being reset.
+		for stub.Call("has", &has) != nil {
+		}
+		return fmt.Sprint(failure != nil, has)
 	},
 	"idle": func(address string) any {
 		go func() {
@@ -123,6 +177,8 @@ var routes = map[string]func(query string) any{
 		switch action {
 		case "keep":
 			os.WriteFile("/tmp/kept", []byte("private"), 0o600)
+		case "change":
+			os.WriteFile("/tmp/from-main", []byte("private"), 0o600)
 		case "remove":
 			os.WriteFile("/tmp/removed", make([]byte, 1<<20), 0o600)
 			os.Remove("/tmp/removed")
@@ -161,6 +217,8 @@ func spin() (count int) {
 
 //go:noinline
 func doze() bool {
+	// This goroutine is the last to run.
+	go func() { <-make(chan int) }()
 	time.Sleep(time.Hour)
 	return true
 }

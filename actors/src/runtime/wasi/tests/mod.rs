@@ -1,5 +1,6 @@
 //! Tests of each function with valid and invalid arguments.
 
+mod files;
 mod gate;
 mod operations;
 mod poll;

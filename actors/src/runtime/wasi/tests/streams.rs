@@ -38,7 +38,7 @@ async fn fd_read_fills_buffers_and_checks_bounds() {
         assert_eq!(h.call("fd_read", &[0, 0, 3, 64]).await, OK);
         assert_eq!(h.u32(64), 0, "end of input");
     }
-    for fd in [1, 2, 3, u64::from(u32::MAX)] {
+    for fd in [1, 2, 4, u64::from(u32::MAX)] {
         assert_eq!(h.call("fd_read", &[fd, 0, 3, 64]).await, Errno::BADF);
     }
 }
@@ -72,7 +72,7 @@ async fn fd_write_gathers_buffers_and_checks_bounds() {
     assert_eq!((h.u32(64), h.stdout()), (12, &b"hello world\n"[..]));
     assert_eq!(h.call("fd_write", &[2, 0, 3, 64]).await, OK);
     assert_eq!(h.store.data().log.lines[0].message, "hello world");
-    for fd in [0, 3, u64::from(u32::MAX)] {
+    for fd in [0, 4, u64::from(u32::MAX)] {
         assert_eq!(h.call("fd_write", &[fd, 0, 3, 64]).await, Errno::BADF);
     }
     // Writing the whole memory 1,024 times exceeds the output limit.
@@ -127,14 +127,14 @@ async fn standard_streams_behave_like_pipes() {
             );
         }
     }
-    for fd in [0, 1, 2, 3, 4, u64::from(u32::MAX)] {
+    for fd in [0, 1, 2, 4, u64::from(u32::MAX)] {
         assert_eq!(h.call("fd_prestat_get", &[fd, 0]).await, Errno::BADF);
         assert_eq!(
             h.call("fd_prestat_dir_name", &[fd, 0, 0]).await,
             Errno::BADF
         );
     }
-    for fd in [3, u64::from(u32::MAX)] {
+    for fd in [4, u64::from(u32::MAX)] {
         assert_eq!(h.call("fd_fdstat_get", &[fd, 0]).await, Errno::BADF);
         assert_eq!(h.call("fd_filestat_get", &[fd, 0]).await, Errno::BADF);
         assert_eq!(h.call("fd_fdstat_set_flags", &[fd, 0]).await, Errno::BADF);

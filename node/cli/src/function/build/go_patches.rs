@@ -25,7 +25,28 @@ pub(super) const PATCHES: [Patch; 6] = [
     Patch {
         package: "runtime",
         added: Some(include_str!("go_overlay/scheduler.go.txt")),
-        edits: &[],
+        edits: &[
+            (
+                "\tnewg.parentGoid = callergp.goid\n",
+                "\tnewg.parentGoid, newg.racectx, newg.sigcode0 = callergp.goid, callergp.racectx, 0\n",
+            ),
+            (
+                "\ntype timer struct {\n",
+                "\ntype timer struct { platformOwner uintptr\n",
+            ),
+            (
+                "arg any, seq uintptr) bool {\n",
+                "arg any, seq uintptr) bool { t.platformOwner = getg().racectx\n",
+            ),
+            (
+                "\tf := t.f\n",
+                "\tf := t.f; getg().racectx = t.platformOwner\n",
+            ),
+            (
+                "\nfunc send(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) {\n",
+                "\nfunc send(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) { platformLend(c, sg.g)\n",
+            ),
+        ],
     },
     Patch {
         package: "syscall",
@@ -69,10 +90,13 @@ pub(super) const PATCHES: [Patch; 6] = [
     Patch {
         package: "net/http",
         added: Some(include_str!("go_overlay/round_trip.go.txt")),
-        edits: &[(
-            "\treturn t.roundTrip(req)\n",
-            "\treturn t.platformRoundTrip(req)\n",
-        )],
+        edits: &[
+            (
+                "\treturn t.roundTrip(req)\n",
+                "\treturn t.platformRoundTrip(req)\n",
+            ),
+            ("t.Proxy(treq.Request)", "t.platformProxy(treq.Request)"),
+        ],
     },
 ];
 
@@ -82,7 +106,7 @@ impl Patch {
         let mut changed = BTreeMap::new();
         changed.extend(self.added.map(|source| ("orama_added.go", source.into())));
         let mut missing = self.edits.to_vec();
-        for name in package.files.iter().filter(|_| !self.edits.is_empty()) {
+        for name in &package.files {
             let path = package.dir.join(name);
             let mut source =
                 fs::read_to_string(&path).map_err(CliError::file("cannot read", &path))?;

@@ -1,17 +1,24 @@
-// Package scheduler reaches into Go's scheduler. The CLI's build adds a file to the runtime that sets the variables. In
+// Package scheduler reaches into Go's scheduler. The CLI's build adds a file to the runtime that sets its functions. In
 // another build they are nil.
 package scheduler
 
-// Begin notes that the calling goroutine runs a handler, and returns the number of the newest goroutine.
-var Begin func() uint64
+// Begin notes that the calling goroutine now runs a handler.
+var Begin func()
 
-// Visit calls visit for each goroutine that is newer than after, until that returns false. wakesIn is the nanoseconds
-// until a sleep or a timer wakes it, or -1. The stack ends with the go statement, and has only that if it is ready to run.
-// Unless after is 0, a time.AfterFunc since Begin counts too, with its function as the stack.
-var Visit func(after uint64, visit func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool)
+// Visit calls visit for each piece of the handler's work, until that returns false:
+//
+//   - A goroutine that descends from the handler. Its stack ends with the go statement, and has only that if it is ready.
+//   - An older goroutine that got a value from one of these, until it waits for that channel again.
+//   - A time.AfterFunc that one of these has set, with its function as the stack.
+//
+// wakesIn is the nanoseconds until a sleep or a timer wakes it, or -1.
+var Visit func(visit func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool)
+
+// AnyWaitsForIO reports whether any goroutine waits for a descriptor.
+var AnyWaitsForIO func() bool
 
 // poll wakes the goroutines whose descriptors are ready.
 var poll func()
 
-// Exclusive counts the open sections in which Yield does nothing.
-var Exclusive int
+// NeverYields turns Yield off.
+var NeverYields bool

@@ -24,7 +24,7 @@ func Restart() { lastYield = nanotime() }
 // Yield lets timers fire and other goroutines run, at most once a millisecond. WebAssembly has no preemption, so a loop
 // of host calls would never see its context end.
 func Yield() {
-	if nanotime()-lastYield < yieldInterval || Exclusive > 0 {
+	if NeverYields || nanotime()-lastYield < yieldInterval {
 		return
 	}
 	Restart()
