@@ -79,7 +79,7 @@ async fn the_default_client_works(tenant: &Tenant) {
     let path = format!("/v1/invoke/shop/page/client?{}", server.url);
     let reply = tenant.get(&path).await.expect(200);
     let expected = serde_json::json!({
-        "tokens": TOKENS, "parallel": "okokokokok", "redirected": "201 Created /echo [a=1 b=2] PUT k ball",
+        "tokens": TOKENS, "parallel": "okokokokok", "redirected": "201 X /echo [a=1 b=2] PUT k ball",
         "cancelled": true, "timeout": true, "cut": true, "https": true,
     });
     assert_eq!(reply.json(), expected);

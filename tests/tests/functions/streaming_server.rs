@@ -97,9 +97,9 @@ async fn serve(mut socket: TcpStream, state: Arc<State>) -> io::Result<()> {
 }
 
 fn header<'a>(head: &'a str, name: &str) -> &'a str {
-    let mut lines = head.lines();
-    let found = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    found.unwrap_or_default()
+    let mut fields = head.lines().filter_map(|line| line.split_once(": "));
+    let found = fields.find(|(other, _)| other.eq_ignore_ascii_case(name));
+    found.map_or("", |(_, value)| value)
 }
 
 async fn write_head(socket: &mut TcpStream, status: u16, headers: &str) -> io::Result<()> {

@@ -74,7 +74,9 @@ async fn check_habits(orama: &Orama, url: &str, build: &str) {
             "from upstream"
         );
     }
-    assert!(get("/roots").await.contains("cannot have RootCAs"));
+    // Roots of its own need a socket, and no port is open by default.
+    let refused = get("/roots").await;
+    assert!(refused.contains("--egress-tcp-ports"), "{refused}");
     // The goroutine that database/sql starts for a query does not prevent reuse.
     let first: u32 = get("/sql").await.parse().unwrap();
     assert_eq!(get("/sql").await, (first + 1).to_string());
@@ -92,11 +94,9 @@ async fn check_habits(orama: &Orama, url: &str, build: &str) {
     })
     .await;
     assert!(logs.contains("printed before a panic"), "{logs}");
-    assert_eq!(
-        logs.matches("their work is lost: main.").count(),
-        1,
-        "{logs}"
-    );
+    // The goroutine's statement ran after the response.
+    assert!(logs.contains("no such table: missing"), "{logs}");
+    assert!(!logs.contains("their work is lost"), "{logs}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,6 +208,40 @@ async fn an_oversized_module_is_explained() {
     );
 }
 
+/// Uses a `go` that runs the script first. `$go` is the real one.
+fn with_compiler(orama: Orama, script: &str) -> Orama {
+    let compiler = orama.home().join("wrapped-go");
+    let go = guests::go_toolchain();
+    let script = format!(
+        "#!/bin/sh\ngo={}\n{script}\nexec $go \"$@\"\n",
+        go.display()
+    );
+    fs::write(&compiler, script).unwrap();
+    fs::set_permissions(
+        &compiler,
+        std::os::unix::fs::PermissionsExt::from_mode(0o755),
+    )
+    .unwrap();
+    orama.env("ORAMA_GO", compiler.to_string_lossy())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_release_of_go_that_the_patches_do_not_fit_is_named_as_the_cause() {
+    let lacks_a_text = r#"[ "$1" = list ] && { $go "$@" | sed 's/\tsignal_unix.go//'; exit; }"#;
+    let lacks_a_name = r#"[ "$1" = build ] && find "$GOTMPDIR" -name signal_unix.go -exec sed -i s/signal_recv\(\)\)/gone\(\)\)/ {} +"#;
+    for release in [lacks_a_text, lacks_a_name] {
+        let orama = with_compiler(Orama::new(), release);
+        new_project(
+            &orama,
+            "package main\nimport _ \"os/signal\"\nfunc main() {}",
+        )
+        .await;
+        let output = orama.run(&["function", "build", "app"]).await.all();
+        assert!(output.contains("Go 1.24 to 1.27 work"), "{output}");
+        assert!(!orama.home().join("app/function.wasm").exists());
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newer_save_cancels_a_build() {
     let orama = Orama::new();
@@ -216,18 +250,9 @@ async fn a_newer_save_cancels_a_build() {
     };
     let project = new_project(&orama, &printing("never")).await;
     // This compiler hangs for as long as the source has its first text.
-    let compiler = orama.home().join("slow-go");
-    let script = format!(
-        "#!/bin/sh\n[ \"$1\" = build ] && grep -q never function.go && echo hanging >&2 && exec sleep 600\nexec {} \"$@\"\n",
-        guests::go_toolchain().display()
-    );
-    fs::write(&compiler, script).unwrap();
-    fs::set_permissions(
-        &compiler,
-        std::os::unix::fs::PermissionsExt::from_mode(0o755),
-    )
-    .unwrap();
-    let orama = orama.env("ORAMA_GO", compiler.to_string_lossy());
+    let hang =
+        r#"[ "$1" = build ] && grep -q never function.go && echo hanging >&2 && exec sleep 600"#;
+    let orama = with_compiler(orama, hang);
     let mut dev = Dev::start(&orama, &["--watch", "app"]).await;
     dev.until("hanging").await;
     fs::write(project.join("function.go"), printing("newer")).unwrap();

@@ -146,8 +146,10 @@ var routes = map[string]func(query string) any{
 		stub, _ := fn.ObjectsOf("f", "Account").Named("a")
 		var has bool
 		failure := stub.Call("fail", nil)
-		// A call fails while the object is being reset.
-		for stub.Call("has", &has) != nil {
+		// The reset has broken the first stub.
+		stub, _ = fn.ObjectsOf("f", "Account").Named("a")
+		if err := stub.Call("has", &has); err != nil {
+			return err
 		}
 		return fmt.Sprint(failure != nil, has)
 	},

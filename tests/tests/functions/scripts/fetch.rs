@@ -39,7 +39,7 @@ pub async fn fetch_requests_run_concurrently_and_stream(node: &Node, tenant: &Te
     );
     let redirect = r#"the response is a redirect (307), and `redirect` is "error""#;
     let heads = json!({
-        "followed": [201, "Created", true, "/echo"],
+        "followed": [201, "X", true, "/echo"],
         "echo": ["PUT k é", "a=1", "b=2"],
         "manual": [307, false, "/echo", "moved"],
         "error": format!("TypeError: fetch failed: {redirect}"),

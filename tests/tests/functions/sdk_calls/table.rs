@@ -110,7 +110,7 @@ pub(super) fn rows() -> Vec<Row> {
 }
 
 /// The host functions that are no call of all three SDKs, by the reason.
-const WITHOUT_ROW: [(&str, &str); 7] = [
+const WITHOUT_ROW: [(&str, &str); 8] = [
     (
         "no SDK binds them",
         "anon_fetch anyone_fetch cache_incr cache_set db_execute db_execute_v2 db_query db_query_v2 push_send",
@@ -132,6 +132,10 @@ const WITHOUT_ROW: [(&str, &str); 7] = [
          db_statements derive_from_password fetch_start object_start response_cache_start service_call_start
          service_reply tcp_send tcp_start web_call web_result websocket_accept_start websocket_pair websocket_pair_send
          websocket_release websocket_respond websocket_send websocket_start websocket_take",
+    ),
+    (
+        "they serve Go's standard library, which `go_differential` and `go_process` cover",
+        "ca_certificates dns_start fetch_exact_start send_response tcp_stream_start tcp_stream_write",
     ),
     ("it serves Go's Tables", "db_typed_statements"),
     ("it needs a workflow run", "workflow_step"),
