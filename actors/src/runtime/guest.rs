@@ -138,7 +138,7 @@ pub(crate) struct Guest {
     /// it.
     pub(crate) lineage: Lineage,
     pub(crate) http_request: Option<Arc<HttpExchange>>,
-    /// The same for every guest, if a client waits for the response.
+    /// The client that waits for the response. Unlike `http_request`, it is set even if the guest may not read the request.
     pub(crate) client: Option<Arc<HttpExchange>>,
     /// False while a reactor initialises, because there is no caller then.
     pub(crate) in_call: bool,

@@ -214,6 +214,10 @@ mod tests {
             (token.unwrap().0.0, &rest[..]),
             (*b"12345678", &b"headinput"[..])
         );
+        let whole = Token(*b"12345678").invocation(Delivery::Whole, b"head", b"");
+        assert_eq!(whole, b"\0\0\0\0\x0312345678head");
+        let (token, _) = Token::split_invocation(&whole.into());
+        assert_eq!(token.unwrap().1, Delivery::Whole);
         for length in 0..13 {
             assert!(Token::split_invocation(&body.slice(..length)).0.is_none());
         }
