@@ -148,6 +148,8 @@ async fn metrics_reference_lists_every_metric() {
     })
     .await;
     fill_an_event_queue(node, &tenant).await;
+    // A queue loses its series when its namespace is suspended.
+    let earlier = node.metrics_text().await;
     // Limit metrics have no series until a namespace has a limit.
     let limits = Some(json!({"limits": {"requests": "1/s"}}));
     let limited = node.admin(reqwest::Method::PATCH, "/v1/admin/limits", limits);
@@ -167,7 +169,7 @@ async fn metrics_reference_lists_every_metric() {
         assert!(began.elapsed() < PATIENCE, "no {storage}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let text = node.metrics_text().await;
+    let text = earlier + &node.metrics_text().await;
     let families = families(&text);
 
     let mut names = BTreeSet::new();
