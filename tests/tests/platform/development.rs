@@ -14,15 +14,17 @@ pub(super) struct Dev {
     /// The output at startup.
     output: String,
     lines: Lines<BufReader<ChildStdout>>,
+    stderr: std::path::PathBuf,
 }
 
 impl Dev {
     pub(super) async fn start(orama: &Orama, words: &[&str]) -> Self {
         let words = [&["dev", "--http-addr", "127.0.0.1:0"], words].concat();
+        let stderr = orama.home().join("dev.stderr");
         let mut process = orama
             .command(orama.home(), &words)
             .env("ORAMA_METRICS_ADDR", "127.0.0.1:0")
-            .stderr(std::fs::File::create(orama.home().join("dev.stderr")).unwrap())
+            .stderr(std::fs::File::create(&stderr).unwrap())
             .spawn()
             .unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
@@ -31,6 +33,7 @@ impl Dev {
             process,
             output,
             lines,
+            stderr,
         };
         // The banner ends with this suggested command.
         let last = if words.contains(&"--watch") {
@@ -49,7 +52,10 @@ impl Dev {
                 .await
                 .unwrap_or_else(|_| panic!("no {text:?}: {output}"))
                 .unwrap();
-            output += &line.unwrap_or_else(|| panic!("orama dev ended: {output}"));
+            output += &line.unwrap_or_else(|| {
+                let errors = std::fs::read_to_string(&self.stderr).unwrap();
+                panic!("orama dev ended: {output}{errors}")
+            });
             output.push('\n');
         }
         output
