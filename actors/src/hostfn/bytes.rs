@@ -17,11 +17,19 @@ const SMALL_BYTES: usize = 64 * 1024;
 
 /// Copies `bytes` into memory that the guest's allocator provides. Returns pointer and length packed, the
 /// pointer in the high half; 0 when there are no bytes or no memory.
-pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
-    if bytes.is_empty() {
+pub(crate) fn return_bytes(
+    caller: &mut Caller<'_, Guest>,
+    bytes: &[u8],
+) -> impl Future<Output = HostResult> {
+    return_joined(caller, [bytes, &[]])
+}
+
+/// Like [`return_bytes`], for a result in two parts.
+async fn return_joined(caller: &mut Caller<'_, Guest>, [first, second]: [&[u8]; 2]) -> HostResult {
+    if first.is_empty() && second.is_empty() {
         return Ok(0);
     }
-    let Ok(len) = u32::try_from(bytes.len()) else {
+    let Ok(len) = u32::try_from(first.len() + second.len()) else {
         return Ok(lose_result(
             caller,
             "a host function's result exceeds 4 GiB",
@@ -69,12 +77,16 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
             Ok(lose_result(caller, &text))
         }
         Ok(ptr) => {
-            if ptr == 0 || split(caller).0.write(ptr, bytes).is_err() {
+            let (mut memory, _) = split(caller);
+            let Some(room) = memory.slice_mut(ptr, len).ok().filter(|_| ptr != 0) else {
                 let text = format!(
                     "the allocator failed to allocate {len} bytes, so a host function returned nothing"
                 );
                 return Ok(lose_result(caller, &text));
-            }
+            };
+            let (start, end) = room.split_at_mut(first.len());
+            start.copy_from_slice(first);
+            end.copy_from_slice(second);
             Ok(u64::from(ptr) << 32 | u64::from(len))
         }
     }
@@ -90,12 +102,21 @@ fn lose_result(caller: &mut Caller<'_, Guest>, message: &str) -> u64 {
 
 /// Like [`return_bytes`], for a result that may be large. Returns `None` if the guest had no memory for it, but may still have
 /// enough for an error message.
-pub(crate) async fn try_return_bytes(
+pub(crate) fn try_return_bytes(
     caller: &mut Caller<'_, Guest>,
     bytes: &[u8],
+) -> impl Future<Output = HostResult<Option<u64>>> {
+    try_return_joined(caller, [bytes, &[]])
+}
+
+/// Like [`try_return_bytes`], for a result in two parts.
+pub(crate) async fn try_return_joined(
+    caller: &mut Caller<'_, Guest>,
+    parts: [&[u8]; 2],
 ) -> HostResult<Option<u64>> {
-    let packed = return_bytes(caller, bytes).await?;
-    Ok((packed != 0 || bytes.len() <= SMALL_BYTES).then_some(packed))
+    let packed = return_joined(caller, parts).await?;
+    let is_small = parts[0].len() + parts[1].len() <= SMALL_BYTES;
+    Ok((packed != 0 || is_small).then_some(packed))
 }
 
 /// Reads a name that the guest passes. The function fails if the name is outside of the guest's memory, not UTF-8 or

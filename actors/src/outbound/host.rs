@@ -19,7 +19,7 @@ use wasmtime::Caller;
 use super::streaming::{fetch_exact_start, fetch_start};
 use super::websocket::{websocket_send, websocket_start};
 use super::{Outbound, Request, Response};
-use crate::hostfn::bytes::{return_bytes, text, try_return_bytes};
+use crate::hostfn::bytes::{return_bytes, text, try_return_joined};
 use crate::hostfn::last_error;
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::call_deadline::CallDeadline;
@@ -35,7 +35,10 @@ pub(super) const NOT_IN_CALL: &str = "requests cannot be sent while the module i
 
 pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
     // Sends an [outbound HTTP request](#outbound-http-requests).
-    import!([waits, in_result: go rust] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
+    import!([waits, in_result] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_json(outbound)),
+    // Like `http_fetch`, but [returns the body as it is](#outbound-http-requests).
+    import!([waits, in_result: go rust] bytes http_fetch_bytes(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_bytes(outbound))
+        .since(Release::V0_4),
     // Starts a [streaming request](#streaming-requests-and-websockets), and returns its descriptor.
     import!([ticket, in_result: rust js] async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
     // Like `fetch_start`, but [sends the request as it is written](#streaming-requests-and-websockets).
@@ -57,7 +60,8 @@ struct FetchResponse<'a> {
     status: u16,
     headers: BTreeMap<String, Vec<Cow<'a, str>>>,
     /// The body as text. Bytes that are not UTF-8 are replaced.
-    body: Cow<'a, str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body: Option<Cow<'a, str>>,
     /// The exact bytes, if the body is not valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     body_base64: Option<String>,
@@ -69,15 +73,36 @@ struct FetchError<'a> {
     status: u16,
 }
 
-async fn fetch(
-    mut caller: Caller<'_, Guest>,
+async fn fetch_json(
+    caller: Caller<'_, Guest>,
     outbound: Arc<Outbound>,
     method: Slice,
     url: Slice,
     headers: Slice,
     body: Slice,
 ) -> HostResult {
-    let texts = [method, url, headers];
+    fetch(caller, outbound, [method, url, headers], body, as_json).await
+}
+
+async fn fetch_bytes(
+    caller: Caller<'_, Guest>,
+    outbound: Arc<Outbound>,
+    method: Slice,
+    url: Slice,
+    headers: Slice,
+    body: Slice,
+) -> HostResult {
+    fetch(caller, outbound, [method, url, headers], body, as_bytes).await
+}
+
+/// `encode` returns the result in two parts.
+async fn fetch(
+    mut caller: Caller<'_, Guest>,
+    outbound: Arc<Outbound>,
+    texts: [Slice; 3],
+    body: Slice,
+    encode: fn(Response) -> [Vec<u8>; 2],
+) -> HostResult {
     let mut request = match request(&mut caller, texts, body) {
         Ok(request) => request,
         Err(problem) => return fail(&mut caller, problem, 0).await,
@@ -110,12 +135,12 @@ async fn fetch(
     match slices::wait_as(&mut caller, WaitKind::Fetch, exchange).await {
         Ok(response) => {
             let status = response.status;
-            let envelope = response_json(&response);
-            drop(response);
-            match try_return_bytes(&mut caller, &envelope).await? {
+            let [first, second] = encode(response);
+            match try_return_joined(&mut caller, [&first, &second]).await? {
                 Some(packed) => Ok(packed),
                 None => {
-                    let problem = format!("no memory for a response of {} bytes", envelope.len());
+                    let bytes = first.len() + second.len();
+                    let problem = format!("no memory for a response of {bytes} bytes");
                     fail(
                         &mut caller,
                         HostError::too_large(problem).with_unknown_outcome(),
@@ -221,15 +246,28 @@ pub(super) fn lists(header_map: &HeaderMap) -> BTreeMap<String, Vec<Cow<'_, str>
     headers
 }
 
-fn response_json(response: &Response) -> Vec<u8> {
+fn as_json(response: Response) -> [Vec<u8>; 2] {
     let body = String::from_utf8_lossy(&response.body);
     let is_lossy = matches!(body, Cow::Owned(_));
-    json(&FetchResponse {
+    let whole = json(&FetchResponse {
         status: response.status,
         headers: lists(&response.headers),
-        body,
+        body: Some(body),
         body_base64: is_lossy.then(|| STANDARD.encode(&response.body)),
-    })
+    });
+    [whole, Vec::new()]
+}
+
+/// The body comes first, so that a guest can keep it where it is.
+fn as_bytes(response: Response) -> [Vec<u8>; 2] {
+    let mut head = json(&FetchResponse {
+        status: response.status,
+        headers: lists(&response.headers),
+        body: None,
+        body_base64: None,
+    });
+    head.insert(0, b'\n');
+    [response.body, head]
 }
 
 /// For example `Content-Type` for `content-type`.

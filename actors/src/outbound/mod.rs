@@ -419,7 +419,8 @@ impl Outbound {
             .await?;
         open_response.gunzip = Gunzip::for_response(&mut open_response.response);
         let status = open_response.response.status().as_u16();
-        let mut body = Vec::new();
+        let declared = open_response.response.content_length().unwrap_or(0);
+        let mut body = Vec::with_capacity(declared.min(FETCH_BODY_MAX_BYTES as u64) as usize);
         loop {
             match timeout_at(deadline, open_response.chunk()).await {
                 Ok(Ok(Some(chunk))) if body.len() + chunk.len() > FETCH_BODY_MAX_BYTES => {

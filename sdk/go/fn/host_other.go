@@ -222,8 +222,8 @@ func hashPassword(password unsafe.Pointer, passwordLen uint32) uint64 {
 	return onNode("hash_password", at(password, passwordLen)).kept()
 }
 
-func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlLen uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint64 {
-	return inTest("http_fetch", at(method, methodLen), at(url, urlLen), at(headers, headersLen), at(body, bodyLen)).kept()
+func httpFetchBytes(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlLen uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint64 {
+	return inTest("http_fetch_bytes", at(method, methodLen), at(url, urlLen), at(headers, headersLen), at(body, bodyLen)).kept()
 }
 
 func issueToken(request unsafe.Pointer, requestLen uint32) uint64 {

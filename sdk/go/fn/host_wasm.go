@@ -166,8 +166,8 @@ func getWSClientID() uint64
 //go:wasmimport env hash_password
 func hashPassword(password unsafe.Pointer, passwordLen uint32) uint64
 
-//go:wasmimport env http_fetch
-func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlLen uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint64
+//go:wasmimport env http_fetch_bytes
+func httpFetchBytes(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlLen uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint64
 
 //go:wasmimport env issue_token
 func issueToken(request unsafe.Pointer, requestLen uint32) uint64

@@ -1,6 +1,7 @@
 package fn
 
 import (
+	"bytes"
 	"encoding/json"
 	"sort"
 	"strconv"
@@ -55,35 +56,42 @@ func Fetch(request Request) (Response, error) {
 	method, methodLen := text(request.Method)
 	url, urlLen := text(request.URL)
 	list, listLen := raw(headers)
-	bytes, bytesLen := raw(body)
+	content, contentLen := raw(body)
 	lock := lockHost()
 	defer lock.unlock()
-	return parseResponse(lock, takeBuffer(httpFetch(method, methodLen, url, urlLen, list, listLen, bytes, bytesLen)))
+	return parseResponse(lock, takeBuffer(httpFetchBytes(method, methodLen, url, urlLen, list, listLen, content, contentLen)))
 }
 
-// parseResponse decodes the result of http_fetch.
+// parseResponse decodes the result of http_fetch_bytes.
 func parseResponse(lock hostLock, data []byte) (Response, error) {
-	var parsed struct {
-		Status  int                 `json:"status"`
-		Headers map[string][]string `json:"headers"`
-		Body    string              `json:"body"`
-		// The body, if it is binary.
-		Bytes []byte `json:"body_base64"`
-		Error string `json:"error"`
-	}
 	if len(data) == 0 {
 		return Response{}, lock.failure("fetch")
 	}
-	if err := json.Unmarshal(data, &parsed); err != nil {
-		return Response{}, &Error{Call: "fetch", Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
+	var response Response
+	var problem string
+	end := bytes.LastIndexByte(data, '\n')
+	// A copy, so that a header that the program keeps does not keep the body.
+	in := jsonReader{data: bytes.Clone(data[end+1:])}
+	for ok := in.enter('{'); ok && in.more(); {
+		switch in.text() {
+		case "status":
+			response.Status = int(in.integer())
+		case "headers":
+			response.Headers = in.lists()
+		case "error":
+			problem = in.text()
+		default:
+			in.raw()
+		}
 	}
-	if parsed.Error != "" {
-		return Response{Status: parsed.Status}, lock.envelopeError("fetch", "", parsed.Error)
+	if problem != "" {
+		return response, lock.envelopeError("fetch", "", problem)
 	}
-	if parsed.Bytes == nil {
-		parsed.Bytes = []byte(parsed.Body)
+	if in.broken || end < 0 {
+		return Response{}, &Error{Call: "fetch", Code: "INTERNAL", Message: "invalid platform response: not the expected JSON"}
 	}
-	return Response{Status: parsed.Status, Headers: parsed.Headers, Body: parsed.Bytes}, nil
+	response.Body = data[:end:end]
+	return response, nil
 }
 
 // SetResponse sets the status, headers and body of the HTTP response, which replaces the function's output. It
@@ -116,8 +124,8 @@ func setResponse[Value string | []string](status int, headers map[string]Value, 
 		return invalid("set response", err)
 	}
 	fields, fieldsLen := raw(list)
-	bytes, bytesLen := raw(content)
-	return checkSuccess("set response", lockHost(), setHTTPResponse(uint32(status), fields, fieldsLen, bytes, bytesLen))
+	data, dataLen := raw(content)
+	return checkSuccess("set response", lockHost(), setHTTPResponse(uint32(status), fields, fieldsLen, data, dataLen))
 }
 
 // checkHeaders does not quote a value, which may be a credential.

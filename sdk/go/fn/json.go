@@ -1,9 +1,11 @@
 package fn
 
 import (
-	"bytes"
-	"encoding/json"
+	"encoding/base64"
+	"slices"
 	"strconv"
+	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 	"unsafe"
 )
@@ -65,10 +67,8 @@ func (r *jsonReader) raw() []byte {
 	for depth := 0; at < len(data); at++ {
 		switch data[at] {
 		case '"':
-			for at++; at < len(data) && data[at] != '"'; at++ {
-				if data[at] == '\\' {
-					at++
-				}
+			for at = plainEnd(data, at+1); at < len(data) && data[at] != '"'; {
+				at = plainEnd(data, at+2)
 			}
 		case '[', '{':
 			depth++
@@ -84,23 +84,139 @@ func (r *jsonReader) raw() []byte {
 	return nil
 }
 
+// plainEnd returns the position of the next quote or backslash, or one beyond the data. It reads eight bytes at once.
+func plainEnd(data []byte, at int) int {
+	const ones = ^uint64(0) / 255
+	for ; at+8 <= len(data); at += 8 {
+		word := *(*uint64)(unsafe.Pointer(&data[at]))
+		quotes, backslashes := word^(ones*'"'), word^(ones*'\\')
+		if ((quotes-ones)&^quotes|(backslashes-ones)&^backslashes)&(ones*0x80) != 0 {
+			break
+		}
+	}
+	for at < len(data) && data[at] != '"' && data[at] != '\\' {
+		at++
+	}
+	return at
+}
+
 // text returns the next string, or "" for null.
-func (r *jsonReader) text() string {
-	quoted := r.raw()
-	if len(quoted) < 2 || quoted[0] != '"' {
-		r.broken = r.broken || string(quoted) != "null"
+func (r *jsonReader) text() string { return r.readText(false) }
+
+// ownText is like text, but keeping its result does not keep the data in memory.
+func (r *jsonReader) ownText() string { return r.readText(true) }
+
+func (r *jsonReader) readText(mustCopy bool) string {
+	if r.peek() != '"' {
+		r.broken = string(r.raw()) != "null" || r.broken
 		return ""
 	}
-	if bytes.IndexByte(quoted, '\\') < 0 {
-		return view(quoted[1 : len(quoted)-1])
+	data, start := r.data, r.at+1
+	end := plainEnd(data, start)
+	if end < len(data) && data[end] == '"' {
+		r.at = end + 1
+		if mustCopy {
+			return string(data[start:end])
+		}
+		return view(data[start:end])
 	}
-	// Go's escapes include those of JSON, except for \/ and surrogate pairs.
-	if text, err := strconv.Unquote(view(quoted)); err == nil {
-		return text
+	quoted := r.raw()
+	if r.broken {
+		return ""
 	}
-	var text string
-	r.broken = json.Unmarshal(quoted, &text) != nil || r.broken
+	text, isValid := unescape(quoted[1 : len(quoted)-1])
+	r.broken = !isValid
 	return text
+}
+
+// unescape decodes the content of a string, in which a character follows each backslash.
+func unescape(data []byte) (_ string, isValid bool) {
+	out := make([]byte, len(data))
+	length := 0
+	for at := 0; at < len(data); length++ {
+		c := data[at]
+		if at++; c == '\\' {
+			c = data[at]
+			if at++; c == 'u' {
+				char, size := escapedRune(data[at:])
+				if size == 0 {
+					return "", false
+				}
+				at, length = at+size, length+utf8.EncodeRune(out[length:], char)-1
+				continue
+			} else if c >= 'b' {
+				control := strings.IndexByte("bfnrt", c)
+				if control < 0 {
+					return "", false
+				}
+				c = "\b\f\n\r\t"[control]
+			}
+		}
+		out[length] = c
+	}
+	return view(out[:length]), true
+}
+
+// escapedRune decodes what follows \u, with the second half of a surrogate pair. size is 0 if it is invalid.
+func escapedRune(data []byte) (char rune, size int) {
+	unit := func(at int) rune {
+		if len(data) >= at+4 {
+			if number, err := strconv.ParseUint(view(data[at:at+4]), 16, 16); err == nil {
+				return rune(number)
+			}
+		}
+		return -1
+	}
+	if char = unit(0); char < 0 {
+		return 0, 0
+	}
+	if utf16.IsSurrogate(char) && strings.HasPrefix(view(data[4:]), `\u`) {
+		if pair := utf16.DecodeRune(char, unit(6)); pair != utf8.RuneError {
+			return pair, 10
+		}
+	}
+	return char, 4
+}
+
+// lists returns the next object, whose values are lists of strings.
+func (r *jsonReader) lists() map[string][]string {
+	lists := map[string][]string{}
+	for ok := r.enter('{'); ok && r.more(); {
+		name, values := r.text(), []string{}
+		for ok := r.enter('['); ok && r.more(); {
+			values = append(values, r.text())
+		}
+		lists[name] = values
+	}
+	return lists
+}
+
+// decimal consumes the next value if it is a number of at most 15 digits without an exponent. Such a number is exactly
+// digits / scale, also as a float64.
+func (r *jsonReader) decimal() (digits, scale int64, ok bool) {
+	isNegative := r.peek() == '-'
+	data, start := r.data, r.at
+	if isNegative {
+		start++
+	}
+	at := start
+	for ; at < len(data) && at < start+15; at++ {
+		if c := data[at]; c-'0' <= 9 {
+			digits, scale = 10*digits+int64(c-'0'), 10*scale
+		} else if c == '.' {
+			scale = 1
+		} else {
+			break
+		}
+	}
+	// An integer has no negative zero.
+	if at == start || at == len(data) || data[at] != ',' && data[at] != ']' && data[at] != '}' || isNegative && digits == 0 {
+		return 0, 0, false
+	}
+	if r.at = at; isNegative {
+		digits = -digits
+	}
+	return digits, max(scale, 1), true
 }
 
 // integer returns the next number, or 0 for null.
@@ -130,6 +246,13 @@ func appendQuoted(out []byte, text string) []byte {
 		}
 	}
 	return append(append(out, text[start:]...), '"')
+}
+
+func appendBase64(out, data []byte) []byte {
+	start, length := len(out), base64.StdEncoding.EncodedLen(len(data))
+	out = slices.Grow(out, length)[:start+length]
+	base64.StdEncoding.Encode(out[start:], data)
+	return out
 }
 
 // appendComma appends a comma, unless an array or object has just begun.

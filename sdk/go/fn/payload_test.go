@@ -67,12 +67,12 @@ func TestJSONBodyGetsADefaultContentType(t *testing.T) {
 }
 
 func TestResponsesKeepTheirBytes(t *testing.T) {
-	got, err := parseResponse(hostLock{}, []byte(`{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}`))
+	got, err := parseResponse(hostLock{}, []byte("é\n"+`{"status":404,"headers":{"Set-Cookie":["a","b"]}}`))
 	want := Response{Status: 404, Headers: map[string][]string{"Set-Cookie": {"a", "b"}}, Body: []byte("é")}
 	if err != nil || !reflect.DeepEqual(got, want) || got.Header("set-cookie") != "a" || got.Header("Etag") != "" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if got, err := parseResponse(hostLock{}, []byte(`{"status":200,"body":"\ufffd","body_base64":"/w=="}`)); err != nil || string(got.Body) != "\xff" {
+	if got, err := parseResponse(hostLock{}, []byte("\n\xff\n\n"+`{"status":200}`)); err != nil || string(got.Body) != "\n\xff\n" {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	if _, err := parseResponse(hostLock{}, []byte(`{"status":0,"error":"refused"}`)); err == nil || err.Error() != "fetch: refused" {

@@ -50,14 +50,7 @@ func incoming(data []byte) (request IncomingRequest, ok bool) {
 		case "client":
 			request.Client = in.text()
 		case "headers":
-			request.Headers = map[string][]string{}
-			for ok := in.enter('{'); ok && in.more(); {
-				name, values := in.text(), []string{}
-				for ok := in.enter('['); ok && in.more(); {
-					values = append(values, in.text())
-				}
-				request.Headers[name] = values
-			}
+			request.Headers = in.lists()
 		default:
 			in.raw()
 		}

@@ -3,7 +3,6 @@ package fn
 import (
 	"database/sql/driver"
 	"encoding"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -84,9 +83,7 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 		if value.IsNil() {
 			return append(out, "null"...), nil
 		}
-		out = append(out, `{"blob":"`...)
-		out = append(out, base64.StdEncoding.EncodeToString(value.Bytes())...)
-		return append(out, `"}`...), nil
+		return append(appendBase64(append(out, `{"blob":"`...), value.Bytes()), `"}`...), nil
 	case reflect.Struct:
 		// Importing database/sql for this check would enlarge every module.
 		if value.Type().String() == "sql.NamedArg" {
@@ -353,6 +350,16 @@ func parseTime(value any) (time.Time, error) {
 		return unixTime(integer)
 	}
 	text, _ := value.(string)
+	return parseTextTime(text)
+}
+
+func parseTextTime(text string) (time.Time, error) {
+	// Go parses RFC 3339 several times as fast as any other layout.
+	if len(text) >= len(time.DateTime) && text[len(time.DateOnly)] == ' ' {
+		if at, err := time.Parse(time.RFC3339, text[:len(time.DateOnly)]+"T"+text[len(time.DateOnly)+1:]+"Z"); err == nil {
+			return at, nil
+		}
+	}
 	if strings.Count(text, " ") >= 3 {
 		// Time.String ends in the zone's name and the monotonic clock.
 		text, _, _ = strings.Cut(text, " m=")

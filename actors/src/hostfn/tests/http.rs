@@ -26,6 +26,17 @@ async fn upstream() -> Upstream {
 }
 
 #[tokio::test]
+async fn fetch_bytes_returns_the_body_before_its_head() {
+    let node = Node::new();
+    let upstream = upstream().await;
+    let texts = ["", &upstream.url("/binary"), "", ""];
+    let module = caller("http_fetch_bytes", &texts, "i64", 8);
+    let result = node.run(&module, b"").await.result.unwrap();
+    let head = br#"{"status":200,"headers":{"Content-Length":["3"]}}"#;
+    assert_eq!(result, [b"a\xff\x00\n", &head[..]].concat());
+}
+
+#[tokio::test]
 async fn fetch_returns_status_headers_and_body() {
     let node = Node::new();
     let upstream = upstream().await;

@@ -1,6 +1,7 @@
 package fntest
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -41,7 +42,7 @@ func (test *Test) fakeOf(function string) func(native.Call) native.Result {
 
 // OnFetch answers the calls of fn.Fetch. The request's Body is a []byte, and an error stands for a failed connection.
 func (test *Test) OnFetch(handler func(fn.Request) (fn.Response, error)) {
-	test.fake("http_fetch", func(call native.Call) native.Result {
+	test.fake("http_fetch_bytes", func(call native.Call) native.Result {
 		request := fn.Request{Method: orDefault(string(call.Bytes[0]), "GET"), URL: string(call.Bytes[1]), Body: call.Bytes[3]}
 		// A request without headers has no JSON.
 		_ = json.Unmarshal(call.Bytes[2], &request.Headers)
@@ -52,11 +53,11 @@ func (test *Test) OnFetch(handler func(fn.Request) (fn.Response, error)) {
 			result.LastError = failed
 			return result
 		}
-		return jsonResult(map[string]any{
-			"status":      orDefault(response.Status, http.StatusOK),
-			"headers":     canonical(response.Headers),
-			"body_base64": response.Body,
+		head := jsonResult(map[string]any{
+			"status":  orDefault(response.Status, http.StatusOK),
+			"headers": canonical(response.Headers),
 		})
+		return native.Result{Bytes: bytes.Join([][]byte{response.Body, head.Bytes}, []byte("\n"))}
 	})
 }
 

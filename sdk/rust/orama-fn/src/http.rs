@@ -1,7 +1,7 @@
 use crate::host::{
-    self, call, check_success, failure_with_message, invalid_response, take_json, take_result,
+    self, call, check_success, failure, failure_with_message, invalid_response, take_result,
 };
-use crate::{base64, Error, Json, Result};
+use crate::{Error, Json, Result};
 
 /// An outbound HTTP request for [`fetch`]. `Request { url: "https://…", ..Default::default() }` is a GET.
 #[derive(Debug, Clone, Copy, Default)]
@@ -61,10 +61,10 @@ pub fn fetch(request: Request<'_>) -> Result<Response> {
         body,
     } = request;
     let headers = fields(headers);
-    parse_response(&take_json(
-        "fetch",
-        call!(http_fetch(method, url, headers, body)),
-    )?)
+    match call!(http_fetch_bytes(method, url, headers, body)) {
+        0 => Err(failure("fetch")),
+        result => parse_response(take_result(result)),
+    }
 }
 
 /// Encodes headers, joining the values of a repeated name.
@@ -137,23 +137,19 @@ pub(crate) fn status_and_headers(json: &Json) -> (u16, Vec<(String, String)>) {
     (status.try_into().unwrap_or_default(), headers.collect())
 }
 
-/// Decodes the result of `http_fetch`.
-fn parse_response(json: &Json) -> Result<Response> {
-    if let Some(problem) = json["error"].as_str() {
+/// Decodes the result of `http_fetch_bytes`.
+fn parse_response(mut result: Vec<u8>) -> Result<Response> {
+    let end = result.iter().rposition(|byte| *byte == b'\n').unwrap_or(0);
+    let head = Json::parse(&result[end..]).map_err(|problem| invalid_response("fetch", problem))?;
+    if let Some(problem) = head["error"].as_str() {
         return Err(failure_with_message("fetch", problem));
     }
-    let (status, headers) = status_and_headers(json);
-    let body = json["body"].as_str().unwrap_or_default();
+    let (status, headers) = status_and_headers(&head);
+    result.truncate(end);
     Ok(Response {
         status,
         headers,
-        // The body, if it is binary.
-        body: match json["body_base64"].as_str() {
-            Some(bytes) => {
-                base64::decode(bytes).ok_or_else(|| invalid_response("fetch", "invalid base64"))?
-            }
-            None => body.as_bytes().to_vec(),
-        },
+        body: result,
     })
 }
 
@@ -190,8 +186,8 @@ mod tests {
 
     #[test]
     fn responses_keep_their_bytes() {
-        let parse_response = |json: &[u8]| parse_response(&Json::parse(json).unwrap());
-        let json = r#"{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}"#;
+        let parse_response = |result: &[u8]| parse_response(result.to_vec());
+        let json = "é\n{\"status\":404,\"headers\":{\"Set-Cookie\":[\"a\",\"b\"]}}";
         let response = parse_response(json.as_bytes()).unwrap();
         assert_eq!(response.header("set-cookie"), Some("a"));
         assert!(response.header("date").is_none() && response.json().is_err());
@@ -201,9 +197,8 @@ mod tests {
             (404, vec![cookie("a"), cookie("b")])
         );
         assert_eq!(response.body, "é".as_bytes());
-        let response =
-            parse_response(br#"{"status":200,"headers":{},"body":"?","body_base64":"/w=="}"#);
-        assert_eq!(response.unwrap().body, b"\xff");
+        let response = parse_response(b"\n\xff\n\n{\"status\":200}");
+        assert_eq!(response.unwrap().body, b"\n\xff\n");
         let rejected = parse_response(br#"{"status":0,"error":"refused"}"#).unwrap_err();
         assert_eq!(rejected.to_string(), "fetch: refused");
         assert_eq!(fields(&[("A", "b\"")]), r#"{"A":"b\""}"#);

@@ -55,7 +55,7 @@ host_functions! {
     fn get_trigger() -> u32;
     fn get_ws_client_id() -> u64;
     fn hash_password(password: *const u8, password_len: usize) -> u64;
-    fn http_fetch(method: *const u8, method_len: usize, url: *const u8, url_len: usize, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u64;
+    fn http_fetch_bytes(method: *const u8, method_len: usize, url: *const u8, url_len: usize, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u64;
     fn issue_token(request: *const u8, request_len: usize) -> u64;
     fn last_error() -> u64;
     fn log_error(message: *const u8, message_len: usize);

@@ -87,7 +87,7 @@ pub(super) fn rows() -> Vec<Row> {
         ("hash_password", "hash_password", text(""), (json!({"value": ""}), INVALID), Works),
         ("check_password", "check_password", text(""), (json!({"other": "no hash"}), INVALID), Works),
         ("push", "push_send_v2", text("ada"), no_name(), Unavailable),
-        ("fetch", "http_fetch", name(""), (name("ftp://127.0.0.1/"), INVALID), NotTried),
+        ("fetch", "http_fetch_bytes", name(""), (name("ftp://127.0.0.1/"), INVALID), NotTried),
         ("send", "ws_send ws_send_as", text(""), client(), NotTried),
         ("bridge", "ws_pubsub_bridge", pair("", "room"), client(), NotTried),
         ("unbridge", "ws_pubsub_unbridge", pair("", "room"), client(), NotTried),
@@ -113,7 +113,8 @@ pub(super) fn rows() -> Vec<Row> {
 const WITHOUT_ROW: [(&str, &str); 8] = [
     (
         "no SDK binds them",
-        "anon_fetch anyone_fetch cache_incr cache_set db_execute db_execute_v2 db_query db_query_v2 push_send",
+        "anon_fetch anyone_fetch cache_incr cache_set db_execute db_execute_v2 db_query db_query_v2
+         http_fetch push_send",
     ),
     (
         "they only read the invocation, or write its log",

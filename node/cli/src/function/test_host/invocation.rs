@@ -249,7 +249,7 @@ impl Invocation {
                 let entries = self.presence.entry(topic.into()).or_default();
                 entries.retain(|name, entry| name != key || entry["client_id"] != socket);
             }
-            ("http_fetch" | "function_invoke", _) => {
+            ("http_fetch" | "http_fetch_bytes" | "function_invoke", _) => {
                 bail!("it is not available in unit tests without a fake: use OnFetch or OnInvoke")
             }
             _ => bail!(

@@ -69,7 +69,7 @@ impl Test {
         &self,
         mut handler: impl FnMut(Request<'_>) -> Result<Response, String> + 'static,
     ) {
-        fake(self.id, "http_fetch", move |arguments| {
+        fake(self.id, "http_fetch_bytes", move |arguments| {
             let method = String::from_utf8_lossy(&arguments[0]);
             let fields = Json::parse(&arguments[2]).unwrap_or(Json::Null);
             let headers: Vec<_> = fields
@@ -83,12 +83,8 @@ impl Test {
                 headers: &headers,
                 body: &arguments[3],
             });
-            let envelope = match result {
-                Ok(response) => object! {
-                    "status": i64::from(response.status),
-                    "headers": header_lists(&response.headers),
-                    "body_base64": base64::encode(&response.body),
-                },
+            let response = match result {
+                Ok(response) => response,
                 Err(error) => {
                     let result = bytes_result(object! { "error": &error }.to_string());
                     return Json::Object(
@@ -96,7 +92,11 @@ impl Test {
                     );
                 }
             };
-            bytes_result(envelope.to_string())
+            let head = object! {
+                "status": i64::from(response.status),
+                "headers": header_lists(&response.headers),
+            };
+            bytes_result([response.body, format!("\n{head}").into()].concat())
         });
     }
 
