@@ -49,6 +49,8 @@ declare module "orama:native" {
     hasLongInteger(bytes: Uint8Array): boolean;
     /** Replaces each row with `toObject(names, row)`. */
     toObjects(names: string[], rows: unknown[]): void;
+    /** A faster `Array.from(bytes)`. */
+    toNumbers(bytes: Uint8Array): number[];
     /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */
     readFrame(descriptor: number): { kind: number; data: Uint8Array<ArrayBuffer> } | null | undefined;
     /** Writes to an operation's input. Returns how many bytes it had room for, or -1 if it takes no more. */

@@ -23,26 +23,26 @@ const unknownTransaction = 1 << 53
 func (c *Connection) InTransaction() bool { return c.transaction != 0 }
 
 // Run runs the statements of one text. With isBusy, nothing has run because another connection has a transaction.
-func (c *Connection) Run(statement Statement) (table Table, isBusy bool, err error) {
+func (c *Connection) Run(statement Statement) (rows *Cursor, isBusy bool, err error) {
 	const call = "sql"
 	request, err := appendOperation([]byte(requestStart), statement.sql, statement.args, "")
 	if err != nil {
-		return Table{}, false, c.Fail(invalid(call, err))
+		return nil, false, c.Fail(invalid(call, err))
 	}
 	response, err := c.send(append(request, "],"...))
 	if err == nil && response.Error != "" {
 		err = response.asError(call)
 		if response.Transaction != nil {
-			return Table{}, response.IsBusy, err
+			return nil, response.IsBusy, err
 		}
 	} else if err == nil && len(response.Results) != 1 {
 		err = &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: not one result"}
 	} else if err == nil && c.InTransaction() {
-		table, err = response.Results[0].table(call, "the statement's rows do not fit into memory")
+		rows, err = response.Results[0].cursor(call, "the statement's rows do not fit into memory")
 	} else if err == nil {
-		table, err = response.Results[0].table(call, committedButCut)
+		rows, err = response.Results[0].cursor(call, committedButCut)
 	}
-	return table, false, c.Fail(err)
+	return rows, false, c.Fail(err)
 }
 
 // Fail counts a non-nil error as a failed statement of the open transaction, and returns it.

@@ -152,6 +152,7 @@ func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
 // reply is the response to any database host function.
 type reply struct {
 	Rows         []byte
+	RowsCount    int
 	Columns      []string
 	Types        []string
 	RowsAffected int64
@@ -170,10 +171,20 @@ type reply struct {
 }
 
 func (r *reply) read(in *jsonReader) {
+	rowsBytes := 0
 	for ok := in.enter('{'); ok && in.more(); {
 		switch in.text() {
+		case "rows_count":
+			r.RowsCount = int(in.integer())
+		case "rows_bytes":
+			rowsBytes = int(in.integer())
 		case "rows":
-			r.Rows = in.raw()
+			if in.peek(); rowsBytes > 0 && rowsBytes < len(in.data)-in.at {
+				r.Rows = in.data[in.at:][:rowsBytes]
+				in.at += rowsBytes
+			} else {
+				r.Rows = in.raw()
+			}
 		case "columns":
 			for ok := in.enter('['); ok && in.more(); {
 				r.Columns = append(r.Columns, in.text())
@@ -277,7 +288,7 @@ func (r *reply) into(rows any) error {
 	if r.RowsCut {
 		return errors.New("the result exceeds the size limit")
 	}
-	return fill(rows, r.Rows)
+	return fillRows(rows, r.Rows, r.RowsCount)
 }
 
 func (r *reply) decodeRows(statements []Statement) error {

@@ -2,9 +2,11 @@ package fn
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"reflect"
 	"runtime"
+	"unicode/utf8"
 )
 
 // Event is the input of a function invoked by a pub/sub trigger:
@@ -113,23 +115,24 @@ func Publish(topic string, data any) error {
 
 // PublishBatch publishes up to 100 messages. It is not atomic: after an error, some may have been sent.
 func PublishBatch(messages ...Message) error {
-	type message struct {
-		Topic string `json:"topic"`
-		Data  []byte `json:"data_base64"`
-	}
-	batch := make([]message, len(messages))
-	for i := range messages {
-		data, err := encoded(messages[i].Data)
-		if err != nil {
+	contents := make([][]byte, len(messages))
+	size := len("[]")
+	for i, message := range messages {
+		if !utf8.ValidString(message.Topic) {
+			return invalidArgument("publish", "a topic is not UTF-8")
+		}
+		var err error
+		if contents[i], err = encoded(message.Data); err != nil {
 			return invalid("publish", err)
 		}
-		// An empty message is valid.
-		batch[i] = message{messages[i].Topic, append([]byte{}, data...)}
+		size += len(`{"topic":"","data_base64":""},`) + len(message.Topic) + base64.StdEncoding.EncodedLen(len(contents[i]))
 	}
-	request, err := encodeJSON(batch)
-	if err != nil {
-		return invalid("publish", err)
+	request := append(make([]byte, 0, size), '[')
+	for i, message := range messages {
+		request = appendQuoted(append(appendComma(request), `{"topic":`...), message.Topic)
+		request = append(appendBase64(append(request, `,"data_base64":"`...), contents[i]), `"}`...)
 	}
+	request = append(request, ']')
 	return checkSuccess("publish", lockHost(), pubsubPublishBatch(raw(request)))
 }
 

@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 )
 
-// fill decodes rows, a JSON array of objects, into the pointer `into`.
-func fill(into any, rows []byte) error {
+// fillRows decodes rows, a JSON array of objects, into the pointer `into`. expected is their number, or 0 if unknown.
+func fillRows(into any, rows []byte, expected int) error {
 	pointer := reflect.ValueOf(into)
 	if pointer.Kind() != reflect.Ptr || pointer.IsNil() {
 		return errors.New("query: rows go into what a pointer points to, such as &rows")
@@ -31,7 +30,7 @@ func fill(into any, rows []byte) error {
 		return reader.row(target)
 	}
 	reader.layout = layoutOf(target.Type().Elem())
-	list := reflect.MakeSlice(target.Type(), 0, 0)
+	list := reflect.MakeSlice(target.Type(), expected, expected)
 	count := 0
 	for ; isList && reader.more(); count++ {
 		if count == list.Len() {
@@ -57,10 +56,12 @@ type layout struct {
 
 type column struct {
 	name string
+	// key is the name as the rows write it.
+	key string
 	// at is the index path of the column's struct field, or nil if there is no such field.
 	at []int
-	// integer is true for a field of the type int or int64.
-	integer bool
+	// kind is that of the field, or Invalid if the field is a scanner.
+	kind reflect.Kind
 	// yieldsTo is the field's normalized name in JSON, if this column matched another of its names.
 	yieldsTo string
 }
@@ -109,19 +110,23 @@ func (r *rowReader) row(target reflect.Value) (err error) {
 		target = target.Elem()
 	}
 	for i, ok := 0, r.enter('{'); ok && r.more(); i++ {
-		name := r.text()
+		column := r.column(target, i)
 		switch {
+		case r.record && (column.at == nil || column.yieldsTo != "" && r.hasColumn(column.yieldsTo)):
+			r.raw()
+		case r.record && len(column.at) == 1:
+			err = r.read(target.Field(column.at[0]), column.kind)
 		case r.record:
-			err = r.field(target, i, name)
+			err = r.read(fieldAt(target, column.at), column.kind)
 		case rowMap != nil:
-			(*rowMap)[strings.Clone(name)] = plain(r.value())
+			(*rowMap)[column.name] = plain(r.value())
 		case i == 0:
-			err = set(target, r.value())
+			err = r.read(target, column.kind)
 		default:
 			err = fmt.Errorf("%s takes one column", target.Type())
 		}
 		if err != nil {
-			return fmt.Errorf("query: column %s: %w", name, err)
+			return fmt.Errorf("query: column %s: %w", column.name, err)
 		}
 	}
 	if r.broken {
@@ -137,17 +142,10 @@ func (r *rowReader) row(target reflect.Value) (err error) {
 // value returns the next value for set. It is a copy, so that keeping it does not keep all rows in memory.
 func (r *rowReader) value() any {
 	if r.peek() == '"' {
-		return strings.Clone(r.text())
+		return r.ownText()
 	}
 	if r.peek() == '{' {
-		var encoded string
-		for r.enter('{'); r.more(); {
-			r.text()
-			encoded = r.text()
-		}
-		bytes, err := base64.StdEncoding.DecodeString(encoded)
-		r.broken = r.broken || err != nil
-		return bytes
+		return r.blob()
 	}
 	if number := r.raw(); string(number) != "null" {
 		return json.Number(number)
@@ -155,35 +153,87 @@ func (r *rowReader) value() any {
 	return nil
 }
 
-// field reads the value of column i into its field, if the struct has one.
-func (r *rowReader) field(target reflect.Value, i int, name string) error {
-	if i >= len(r.columns) || r.columns[i].name != name {
-		found := column{name: strings.Clone(name), at: fieldOf(target.Type(), normalizeName(name))}
-		if found.at != nil {
-			t := fieldAt(target, found.at).Type()
-			found.integer = t == reflect.TypeOf(0) || t == reflect.TypeOf(int64(0))
-			found.yieldsTo = preferredColumn(target.Type(), found)
-		}
-		if !r.changed {
-			// Copy the layout before changing it, because other goroutines may be using it.
-			r.layout, r.changed = &layout{r.rowType, true, r.columns[:i:i]}, true
-		}
-		r.columns = append(r.columns, found)
+// blob returns the bytes of the next value, which is {"blob":"BASE64"}.
+func (r *jsonReader) blob() []byte {
+	var encoded string
+	for r.enter('{'); r.more(); {
+		r.text()
+		encoded = r.text()
 	}
-	column := &r.columns[i]
-	if column.at == nil || column.yieldsTo != "" && r.hasColumn(column.yieldsTo) {
-		r.raw()
-		return nil
+	bytes, err := base64.StdEncoding.DecodeString(encoded)
+	r.broken = r.broken || err != nil
+	return bytes
+}
+
+// column reads the name of column i, and returns where its values go.
+func (r *rowReader) column(target reflect.Value, i int) *column {
+	if i < len(r.columns) && strings.HasPrefix(view(r.data[r.at:]), r.columns[i].key) {
+		r.at += len(r.columns[i].key)
+		return &r.columns[i]
 	}
-	field := fieldAt(target, column.at)
-	if start := r.at; column.integer {
-		if integer, err := strconv.Atoi(view(r.raw())); err == nil {
-			field.SetInt(int64(integer))
+	start := r.at
+	found := column{name: r.ownText()}
+	if r.broken {
+		return &column{}
+	}
+	found.key = string(r.data[start:r.at])
+	if !r.record {
+		found.kind = plainKind(target)
+	} else if found.at = fieldOf(target.Type(), normalizeName(found.name)); found.at != nil {
+		found.kind = plainKind(fieldAt(target, found.at))
+		found.yieldsTo = preferredColumn(target.Type(), found)
+	}
+	if !r.changed {
+		// Copy the layout before changing it, because other goroutines may be using it.
+		r.layout, r.changed = &layout{r.rowType, r.record, r.columns[:i:i]}, true
+	}
+	r.columns = append(r.columns, found)
+	return &r.columns[i]
+}
+
+func plainKind(variable reflect.Value) reflect.Kind {
+	if _, isScanner := variable.Addr().Interface().(scanner); isScanner {
+		return reflect.Invalid
+	}
+	return variable.Kind()
+}
+
+// read puts the next value into a variable. For the common cases it does what set does, without boxing the value.
+func (r *rowReader) read(target reflect.Value, kind reflect.Kind) error {
+	start := r.at
+	switch kind {
+	case reflect.String:
+		if r.peek() == '"' {
+			target.SetString(r.ownText())
 			return nil
 		}
-		r.at = start
+	case reflect.Int, reflect.Int32, reflect.Int64:
+		if digits, scale, _ := r.decimal(); scale == 1 && (kind == reflect.Int64 || !target.OverflowInt(digits)) {
+			target.SetInt(digits)
+			return nil
+		}
+	case reflect.Float64:
+		if digits, scale, ok := r.decimal(); ok {
+			target.SetFloat(float64(digits) / float64(scale))
+			return nil
+		}
+	case reflect.Bool:
+		if digits, scale, _ := r.decimal(); scale == 1 && (digits == 0 || digits == 1) {
+			target.SetBool(digits == 1)
+			return nil
+		}
+	case reflect.Ptr:
+		if first := r.peek(); first == 'n' && target.IsNil() {
+			r.raw()
+			return nil
+		} else if to, isText := target.Addr().Interface().(**string); isText && first == '"' {
+			text := r.ownText()
+			*to = &text
+			return nil
+		}
 	}
-	return set(field, r.value())
+	r.at = start
+	return set(target, r.value())
 }
 
 // preferredColumn returns the name of another column that would take this column's field, or "".

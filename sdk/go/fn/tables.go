@@ -1,13 +1,6 @@
 package fn
 
-import (
-	"bytes"
-	"encoding/base64"
-	"errors"
-	"fmt"
-	"strconv"
-	"strings"
-)
+import "io"
 
 // Table is the result of a statement whose columns are not known in advance.
 type Table struct {
@@ -36,7 +29,11 @@ func (Database) Tables(statements ...Statement) ([]Table, error) {
 	}
 	tables := make([]Table, len(statements))
 	for i := range tables {
-		if tables[i], err = response.Results[i].table(call, committedButCut); err != nil {
+		cursor, err := response.Results[i].cursor(call, committedButCut)
+		if err != nil {
+			return nil, err
+		}
+		if tables[i], err = cursor.table(); err != nil {
 			return nil, err
 		}
 	}
@@ -45,83 +42,18 @@ func (Database) Tables(statements ...Statement) ([]Table, error) {
 
 const committedButCut = "the statements are committed, but their rows exceed the size limit"
 
-// table decodes the result of one statement. ifCut is the message for rows that did not fit into memory.
-func (r *reply) table(call, ifCut string) (table Table, err error) {
-	if r.Error != "" {
-		return Table{}, r.asError(call)
-	}
-	if r.RowsCut {
-		return Table{}, &Error{Call: call, Code: "PAYLOAD_TOO_LARGE", Message: ifCut}
-	}
-	table = Table{Result: r.result(), Columns: r.Columns, Types: r.Types}
-	if table.Rows, err = typedRows(r.Rows, r.Types); err != nil {
-		return Table{}, &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
-	}
-	return table, nil
-}
-
-func typedRows(data []byte, types []string) (rows [][]any, err error) {
-	if len(data) == 0 {
-		return nil, nil
-	}
-	isTime := make([]bool, len(types))
-	for i, declared := range types {
-		declared = strings.ToUpper(declared)
-		isTime[i] = declared == "DATE" || strings.HasPrefix(declared, "DATETIME") || strings.HasPrefix(declared, "TIMESTAMP")
-	}
-	in := jsonReader{data: data}
-	for isList := in.enter('['); isList && in.more(); {
-		row := make([]any, 0, len(types))
-		for isRow := in.enter('['); isRow && in.more() && len(row) < len(types); {
-			value, err := typedValue(&in, isTime[len(row)])
-			if err != nil {
-				return nil, err
-			}
-			row = append(row, value)
+func (c *Cursor) table() (Table, error) {
+	table := Table{Result: c.Result, Columns: c.Columns, Types: c.Types}
+	for {
+		if err := c.Next(); err == io.EOF {
+			return table, nil
+		} else if err != nil {
+			return Table{}, err
 		}
-		if len(row) != len(types) {
-			return nil, fmt.Errorf("a row has %d values for %d columns", len(row), len(types))
+		row := make([]any, len(c.cells))
+		for i := range row {
+			row[i] = c.Value(i)
 		}
-		rows = append(rows, row)
+		table.Rows = append(table.Rows, row)
 	}
-	if in.broken {
-		return nil, errors.New("not the expected JSON")
-	}
-	return rows, nil
-}
-
-func typedValue(in *jsonReader, isTime bool) (any, error) {
-	switch in.peek() {
-	case 'n':
-		in.raw()
-		return nil, nil
-	case '"':
-		// A copy, so that a value that the program keeps does not keep the whole response.
-		text := strings.Clone(in.text())
-		if isTime {
-			if at, err := parseTime(text); err == nil {
-				return at, nil
-			}
-		}
-		return text, nil
-	case '{':
-		encoded := bytes.TrimSuffix(bytes.TrimPrefix(in.raw(), []byte(`{"blob":"`)), []byte(`"}`))
-		return base64.StdEncoding.DecodeString(view(encoded))
-	}
-	number := view(in.raw())
-	if !strings.ContainsAny(number, ".e") {
-		integer, err := strconv.ParseInt(number, 10, 64)
-		if isTime && err == nil {
-			if at, err := unixTime(integer); err == nil {
-				return at, nil
-			}
-		}
-		return integer, err
-	}
-	real, err := strconv.ParseFloat(number, 64)
-	// An infinity is written as a number that is too large.
-	if strings.HasSuffix(number, "1e999") {
-		err = nil
-	}
-	return real, err
 }

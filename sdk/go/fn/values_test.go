@@ -406,3 +406,5 @@ func arguments(args []any) (string, error) {
 	out, err := appendArguments(nil, args)
 	return string(out), err
 }
+
+func fill(into any, rows []byte) error { return fillRows(into, rows, 0) }

@@ -38,9 +38,20 @@ static JSValue parse_token(Reader *reader, const char *start) {
     return value;
 }
 
+static uint64_t has_byte(uint64_t word, uint8_t byte) {
+    const uint64_t ones = UINT64_MAX / 255;
+    word ^= ones * byte;
+    return (word - ones) & ~word & ones * 0x80;
+}
+
 static JSValue read_string(Reader *reader) {
     char *start = reader->at, *at = start + 1;
     bool has_escape = false;
+    // Skip eight bytes at once, while none is a quote or a backslash.
+    for (uint64_t word; at + sizeof word < reader->last; at += sizeof word) {
+        memcpy(&word, at, sizeof word);
+        if (has_byte(word, '"') | has_byte(word, '\\')) break;
+    }
     for (; at < reader->last && *at != '"'; at++) {
         if (*at != '\\') continue;
         has_escape = true;
@@ -171,7 +182,20 @@ FUNCTION(to_objects) {
     return is_ok ? JS_UNDEFINED : JS_EXCEPTION;
 }
 
+// toNumbers(bytes): a faster `Array.from(bytes)`.
+FUNCTION(to_numbers) {
+    size_t length;
+    uint8_t *bytes = JS_GetUint8Array(js, &length, arguments[0]);
+    JSValue *numbers = bytes ? js_calloc(js, length + 1, sizeof *numbers) : NULL;
+    if (!numbers) return JS_EXCEPTION;
+    for (size_t at = 0; at < length; at++) numbers[at] = JS_NewInt32(js, bytes[at]);
+    JSValue array = JS_NewArrayFrom(js, length, numbers);
+    js_free(js, numbers);
+    return array;
+}
+
 void add_sql_result_functions(JSContext *js, JSValueConst object) {
     JS_SetPropertyStr(js, object, "parseEnvelope", JS_NewCFunction(js, parse_envelope, "parseEnvelope", 2));
     JS_SetPropertyStr(js, object, "toObjects", JS_NewCFunction(js, to_objects, "toObjects", 2));
+    JS_SetPropertyStr(js, object, "toNumbers", JS_NewCFunction(js, to_numbers, "toNumbers", 1));
 }

@@ -72,7 +72,7 @@ function argument(value) {
 function decodeBlobs(rows) {
   for (const row of rows)
     for (let at = 0; at < row.length; at++)
-      if (typeof row[at] === "object" && row[at]) row[at] = Array.from(Uint8Array.fromBase64(row[at].blob));
+      if (typeof row[at] === "object" && row[at]) row[at] = system.toNumbers(Uint8Array.fromBase64(row[at].blob));
 }
 
 /**

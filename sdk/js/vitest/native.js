@@ -157,6 +157,7 @@ export const system = withClearErrors({
   toObjects(/** @type {string[]} */ names, /** @type {any[]} */ rows) {
     for (let at = 0; at < rows.length; at++) rows[at] = toObject(names, rows[at]);
   },
+  toNumbers: (/** @type {Uint8Array} */ bytes) => Array.from(bytes),
   fill: randomFillSync,
   now: () => performance.now(),
   atTopLevel: () => false,

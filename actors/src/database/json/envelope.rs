@@ -1,7 +1,7 @@
 //! Writes results as JSON directly into bytes. Rows are JSON already and are copied.
 //!
-//! We add three fields to Orama Network's format: `rows` for an exec with `RETURNING`, `rows_cut` if these rows are
-//! truncated, and `outcome_unknown` for an unacknowledged write that may have happened.
+//! We add fields to Orama Network's format: `rows` for an exec with `RETURNING`, `rows_cut` if these rows are truncated,
+//! the size of long rows, and `outcome_unknown` for an unacknowledged write that may have happened.
 
 use std::io::Write;
 
@@ -13,6 +13,8 @@ use crate::database::{InteractiveResponse, guest_message};
 
 /// Roughly the bytes of an envelope without its rows.
 const OVERHEAD_BYTES: usize = 256;
+/// Longer rows follow their size, so that a guest finds the fields after them without a pass over the rows.
+const SIZED_ROWS_MIN_BYTES: usize = 4096;
 
 /// The result of `db_query_v2`.
 pub fn query_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
@@ -349,7 +351,7 @@ impl Object {
         }
         // This cannot match inside a string value, where the quotes would be escaped.
         const BLOB: &[u8] = b"{\"blob\":";
-        if rows.json.windows(BLOB.len()).any(|bytes| bytes == BLOB) {
+        if memchr::memmem::find(&rows.json, BLOB).is_some() {
             self.flag("blobs", true);
         }
     }
@@ -369,6 +371,10 @@ impl Object {
     }
 
     fn raw_rows(&mut self, rows: &Rows) {
+        if rows.json.len() >= SIZED_ROWS_MIN_BYTES {
+            self.number("rows_count", rows.count);
+            self.number("rows_bytes", rows.json.len());
+        }
         // An empty result is always written as `[]`, even if another node sent no bytes.
         if rows.json.is_empty() {
             self.raw("rows", b"[]");

@@ -180,6 +180,9 @@ pub fn argument(raw: &RawValue, path: impl Fn() -> String) -> Result<SqlValue, S
         Some(b'n') => Ok(SqlValue::Null),
         Some(b't') => Ok(SqlValue::Integer(1)),
         Some(b'f') => Ok(SqlValue::Integer(0)),
+        Some(b'"') if text.len() <= SQL_REQUEST_MAX_BYTES && !text.contains('\\') => {
+            Ok(SqlValue::Text(text.trim_matches('"').to_owned()))
+        }
         Some(b'"') => {
             let path = path();
             // Checked before decoding: text is never shorter than a sixth of its JSON.

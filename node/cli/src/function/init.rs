@@ -145,21 +145,21 @@ const GO: Template = Template {
         WASM_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
-        "cache.go" "connection.go" "context.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go" "errors.go"
-        "fn.go" "fnslog/fnslog.go" "fnsql/fnsql.go" "fnsql/parameters.go" "fnsql/transaction.go" "fntest/fntest.go"
-        "fntest/http.go" "go.mod" "goroutines_go.go" "goroutines_tinygo.go" "host_node.go" "host_other.go"
-        "host_wasm.go" "http.go" "httpclient/default_transport_wasm.go" "httpclient/host_other.go"
-        "httpclient/host_wasm.go" "httpclient/httpclient.go" "httpclient/response.go" "httpclient/upload.go"
-        "internal/input/input.go" "internal/input/stream_other.go" "internal/input/stream_wasip1.go"
-        "internal/kinds/kinds.go" "internal/native/native.go" "internal/native/process.go"
-        "internal/scheduler/scheduler.go" "internal/scheduler/yield_other.go" "internal/scheduler/yield_wasm.go"
-        "internal/turn/turn.go" "internal/warmup/snapshot_other.go" "internal/warmup/snapshot_wasm.go"
-        "internal/warmup/warmup.go" "invoke.go" "json.go" "memory.go" "memory_go.go" "memory_tinygo.go" "messages.go"
-        "objects_class.go" "objects_http.go" "objects_loop.go" "objects_messages.go" "objects_sockets.go"
-        "objects_storage.go" "objects_stub.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go"
-        "sockets.go" "sockets_wasm.go" "stdout_other.go" "stdout_wasm.go" "storage.go" "storage_wasm.go" "tables.go"
-        "values.go" "web/cron.go" "web/host_other.go" "web/host_wasm.go" "web/response.go" "web/server.go" "web/web.go"
-        "workflow.go"),
+        "cache.go" "connection.go" "context.go" "cursor.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go"
+        "errors.go" "fn.go" "fnslog/fnslog.go" "fnsql/fnsql.go" "fnsql/parameters.go" "fnsql/scan.go"
+        "fnsql/transaction.go" "fntest/fntest.go" "fntest/http.go" "go.mod" "goroutines_go.go" "goroutines_tinygo.go"
+        "host_node.go" "host_other.go" "host_wasm.go" "http.go" "httpclient/default_transport_wasm.go"
+        "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go" "httpclient/response.go"
+        "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
+        "internal/input/stream_wasip1.go" "internal/kinds/kinds.go" "internal/native/native.go"
+        "internal/native/process.go" "internal/scheduler/scheduler.go" "internal/scheduler/yield_other.go"
+        "internal/scheduler/yield_wasm.go" "internal/turn/turn.go" "internal/warmup/snapshot_other.go"
+        "internal/warmup/snapshot_wasm.go" "internal/warmup/warmup.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
+        "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go" "objects_loop.go" "objects_messages.go"
+        "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go" "people.go" "prepare.go" "push.go"
+        "request.go" "rows.go" "sockets.go" "sockets_wasm.go" "stdout_other.go" "stdout_wasm.go" "storage.go"
+        "storage_wasm.go" "tables.go" "values.go" "web/cron.go" "web/host_other.go" "web/host_wasm.go" "web/response.go"
+        "web/server.go" "web/web.go" "workflow.go"),
     descriptions: &[
         ("function.go", "the handler"),
         (GO_TESTS.0, "its tests: go test"),

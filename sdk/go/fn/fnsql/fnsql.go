@@ -13,7 +13,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"io"
 	"strings"
 
 	"orama/fn"
@@ -61,29 +60,29 @@ func (c *connection) CheckNamedValue(arg *driver.NamedValue) error {
 }
 
 func (c *connection) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	table, err := c.run(ctx, query, args)
+	cursor, err := c.run(ctx, query, args)
 	if err != nil {
 		return nil, err
 	}
-	return result{table.Result}, nil
+	return result{cursor.Result}, nil
 }
 
 func (c *connection) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	table, err := c.run(ctx, query, args)
+	cursor, err := c.run(ctx, query, args)
 	if err != nil {
 		return nil, err
 	}
-	return &rows{table}, nil
+	return rows{cursor}, nil
 }
 
 // run checks the context only before the call, which cannot be cancelled.
-func (c *connection) run(ctx context.Context, query string, args []driver.NamedValue) (fn.Table, error) {
+func (c *connection) run(ctx context.Context, query string, args []driver.NamedValue) (*fn.Cursor, error) {
 	statement, err := bind(query, args)
 	if err == nil {
 		err = contextError(ctx)
 	}
 	if err != nil {
-		return fn.Table{}, c.host.Fail(err)
+		return nil, c.host.Fail(err)
 	}
 	return c.runInTurn(ctx, statement)
 }
@@ -101,25 +100,22 @@ type result struct{ of fn.Result }
 func (r result) LastInsertId() (int64, error) { return r.of.LastInsertID, nil }
 func (r result) RowsAffected() (int64, error) { return r.of.RowsAffected, nil }
 
-type rows struct{ table fn.Table }
+type rows struct{ *fn.Cursor }
 
-func (r *rows) Columns() []string { return r.table.Columns }
-func (r *rows) Close() error      { return nil }
+func (r rows) Columns() []string { return r.Cursor.Columns }
+func (r rows) Close() error      { return nil }
 
-func (r *rows) ColumnTypeDatabaseTypeName(column int) string {
-	name, _, _ := strings.Cut(r.table.Types[column], "(")
+func (r rows) ColumnTypeDatabaseTypeName(column int) string {
+	name, _, _ := strings.Cut(r.Cursor.Types[column], "(")
 	return strings.ToUpper(strings.TrimSpace(name))
 }
 
-func (r *rows) Next(into []driver.Value) error {
-	if len(r.table.Rows) == 0 {
-		return io.EOF
+func (r rows) Next(into []driver.Value) error {
+	err := r.Cursor.Next()
+	for i := 0; err == nil && i < len(into); i++ {
+		into[i] = r.Value(i)
 	}
-	for i, value := range r.table.Rows[0] {
-		into[i] = value
-	}
-	r.table.Rows = r.table.Rows[1:]
-	return nil
+	return err
 }
 
 // Prepare only keeps the text. The node caches compiled statements, and reports a mistake when the statement runs.

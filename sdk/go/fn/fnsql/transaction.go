@@ -19,9 +19,9 @@ var turnEnded = make(chan struct{}, 1)
 var endedTurns atomic.Int64
 
 // runInTurn waits here if the statement begins a second transaction, because a host call blocks all goroutines.
-func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (fn.Table, error) {
+func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (*fn.Cursor, error) {
 	for hasTurn := c.host.InTransaction(); ; hasTurn = true {
-		table, isBusy, err := c.host.Run(statement)
+		cursor, isBusy, err := c.host.Run(statement)
 		if !isBusy {
 			if hasTurn && (err != nil || !c.host.InTransaction()) {
 				endedTurns.Add(1)
@@ -30,16 +30,16 @@ func (c *connection) runInTurn(ctx context.Context, statement fn.Statement) (fn.
 				default:
 				}
 			}
-			return table, err
+			return cursor, err
 		}
 		before := endedTurns.Load()
 		select {
 		case <-turnEnded:
 		case <-ctx.Done():
-			return fn.Table{}, ctx.Err()
+			return nil, ctx.Err()
 		case <-time.After(turnTimeout):
 			if endedTurns.Load() == before {
-				return fn.Table{}, err
+				return nil, err
 			}
 		}
 	}

@@ -97,10 +97,13 @@ func asRequest(ctx context.Context, incoming fn.IncomingRequest) (*http.Request,
 }
 
 func setBufferedBody(request *http.Request, body io.Reader) error {
-	content, err := io.ReadAll(body)
-	if len(content) > 0 {
-		request.Body = io.NopCloser(bytes.NewReader(content))
-		request.ContentLength = int64(len(content))
+	// The header only saves growing the buffer. A compressed body has another length.
+	expected, _ := strconv.Atoi(request.Header.Get("Content-Length"))
+	content := bytes.NewBuffer(make([]byte, 0, min(max(expected, 0), wholeMax)+bytes.MinRead))
+	length, err := content.ReadFrom(body)
+	if length > 0 {
+		request.Body = io.NopCloser(bytes.NewReader(content.Bytes()))
+		request.ContentLength = length
 	}
 	return err
 }

@@ -232,12 +232,7 @@ pub fn exec(sql: &str, args: &[Arg]) -> Result<Done> {
 /// ```
 pub fn transaction<A: AsRef<[Arg]>>(statements: &[(&str, A)]) -> Result<Vec<Done>> {
     let ops = operations("transaction", WRITES, statements)?;
-    let response = envelope("transaction", call!(db_transaction(ops)))?;
-    response["results"]
-        .items()
-        .iter()
-        .map(statement_result)
-        .collect()
+    results(&mut envelope("transaction", call!(db_transaction(ops)))?)
 }
 
 /// The read consistency of a [`snapshot`]. The default sees all committed writes.
@@ -279,17 +274,13 @@ pub fn snapshot<A: AsRef<[Arg]>>(
         options += r#""freshness_strict":true,"#;
     }
     let request = format!("{{{options}{}", &operations("snapshot", "", queries)?[1..]);
-    let response = envelope("snapshot", call!(db_query_batch(request)))?;
-    let rows = |(index, result): (usize, &Json)| {
-        check_error(&format!("snapshot, statement {}", index + 1), result)?;
+    let mut response = envelope("snapshot", call!(db_query_batch(request)))?;
+    let rows = |(index, result): (usize, Json)| {
+        check_error(&format!("snapshot, statement {}", index + 1), &result)?;
         Ok(statement_result(result)?.rows)
     };
-    response["results"]
-        .items()
-        .iter()
-        .enumerate()
-        .map(rows)
-        .collect()
+    let results = response.take_items("results").into_iter();
+    results.enumerate().map(rows).collect()
 }
 
 /// The result of [`exec_and_publish`].
@@ -313,7 +304,7 @@ pub fn exec_and_publish<A: AsRef<[Arg]>>(
 }
 
 fn commit_and_publish(ops: &str, topic: &str, message: &[u8]) -> Result<Committed> {
-    let response = envelope(
+    let mut response = envelope(
         "exec and publish",
         call!(exec_and_publish(ops, topic, message)),
     )?;
@@ -321,13 +312,8 @@ fn commit_and_publish(ops: &str, topic: &str, message: &[u8]) -> Result<Committe
         let text = format!("the statements are committed, the message is not sent: {problem}");
         return Err(Error::new("exec and publish", text));
     }
-    let results: Result<_> = response["results"]
-        .items()
-        .iter()
-        .map(statement_result)
-        .collect();
     Ok(Committed {
-        results: results?,
+        results: results(&mut response)?,
         seq: response["seq"].as_i64().unwrap_or_default(),
     })
 }
@@ -383,7 +369,17 @@ fn only_result(call: &str, result: u64) -> Result<Done> {
     let response = take_json(call, result)?;
     error_in(call, &response)?;
     error_in(call, &response["results"][0])?;
-    statement_result(&response["results"][0])
+    first_result(response)
+}
+
+fn results(response: &mut Json) -> Result<Vec<Done>> {
+    let results = response.take_items("results").into_iter();
+    results.map(statement_result).collect()
+}
+
+fn first_result(mut response: Json) -> Result<Done> {
+    let first = response.take_items("results").into_iter().next();
+    statement_result(first.unwrap_or(Json::Null))
 }
 
 /// The error in a response or in one of its results, with the number of the statement that has failed.
@@ -405,7 +401,7 @@ fn error_in(call: &str, response: &Json) -> Result<()> {
     })
 }
 
-fn statement_result(result: &Json) -> Result<Done> {
+fn statement_result(mut result: Json) -> Result<Done> {
     if result["rows_cut"] == Json::Bool(true) || result["error"] != Json::Null {
         return Err(Error::with_code(
             "query",
@@ -416,7 +412,7 @@ fn statement_result(result: &Json) -> Result<Done> {
     Ok(Done {
         rows_affected: result["rows_affected"].as_i64().unwrap_or_default(),
         last_insert_id: result["last_insert_id"].as_i64().unwrap_or_default(),
-        rows: result["rows"].items().iter().cloned().map(Row).collect(),
+        rows: result.take_items("rows").into_iter().map(Row).collect(),
     })
 }
 
@@ -453,7 +449,7 @@ mod tests {
     #[test]
     fn columns_convert_to_the_requested_type() {
         let response = br#"{"rows":[{"id":9007199254740993,"ok":1,"photo":{"blob":"AP8="},"hex":"deadbeef","none":null,"tags":"[\"a\"]","real":2.0}]}"#;
-        let rows = statement_result(&Json::parse(response).unwrap())
+        let rows = statement_result(Json::parse(response).unwrap())
             .unwrap()
             .rows;
         let [row] = &rows[..] else { panic!("{rows:?}") };
@@ -494,8 +490,6 @@ mod tests {
             too_large.to_string(),
             "snapshot, statement 1: too many (PAYLOAD_TOO_LARGE)"
         );
-        assert!(
-            statement_result(&Json::parse(br#"{"rows":[],"rows_cut":true}"#).unwrap()).is_err()
-        );
+        assert!(statement_result(Json::parse(br#"{"rows":[],"rows_cut":true}"#).unwrap()).is_err());
     }
 }

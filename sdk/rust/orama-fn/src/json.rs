@@ -133,6 +133,17 @@ impl Json {
             _ => &[],
         }
     }
+
+    /// Removes the items of a field that is an array.
+    pub(crate) fn take_items(&mut self, name: &str) -> Vec<Json> {
+        let Self::Object(fields) = self else {
+            return Vec::new();
+        };
+        match fields.iter_mut().find(|(key, _)| key == name) {
+            Some((_, Self::Array(items))) => std::mem::take(items),
+            _ => Vec::new(),
+        }
+    }
 }
 
 fn was_rounded(number: f64) -> bool {
@@ -265,22 +276,55 @@ impl fmt::Display for Json {
     }
 }
 
-fn write_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+fn write_text(f: &mut fmt::Formatter<'_>, mut text: &str) -> fmt::Result {
     f.write_char('"')?;
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => write!(f, "\\{c}")?,
-            '\n' => f.write_str("\\n")?,
-            c if c < ' ' => write!(f, "\\u{:04x}", c as u32)?,
-            c => f.write_char(c)?,
+    loop {
+        let (plain, rest) = split_plain(text);
+        f.write_str(plain)?;
+        match rest.bytes().next() {
+            None => return f.write_char('"'),
+            Some(b'"') => f.write_str("\\\"")?,
+            Some(b'\\') => f.write_str("\\\\")?,
+            Some(b'\n') => f.write_str("\\n")?,
+            Some(byte) => write!(f, "\\u{byte:04x}")?,
         }
+        text = &rest[1..];
     }
-    f.write_char('"')
+}
+
+/// Splits a text before its first quote, backslash or control character. It looks at eight bytes at once.
+fn split_plain(text: &str) -> (&str, &str) {
+    const ONES: u64 = u64::MAX / 255;
+    // The high bit of the first byte that is less than `limit` is set.
+    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES * 0x80);
+    let is_plain = |chunk: &&[u8]| {
+        let word = u64::from_le_bytes((*chunk).try_into().unwrap_or_default());
+        let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+        below(word, 0x20) | equal(b'"') | equal(b'\\') == 0
+    };
+    let bytes = text.as_bytes();
+    let start = 8 * bytes.chunks_exact(8).take_while(is_plain).count();
+    let rest = bytes[start..].iter();
+    let more = rest.take_while(|byte| !matches!(byte, 0..=0x1f | b'"' | b'\\'));
+    text.split_at(start + more.count())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_special_character_is_found_at_every_position() {
+        for special in ['"', '\\', '\n', '\0', '\x1f'] {
+            for length in 0..20 {
+                let plain = String::from_iter("a é\x7f!#[]😀".chars().cycle().take(length));
+                let text = format!("{plain}{special}{plain}");
+                assert_eq!(split_plain(&text).0, plain);
+                let json = Json::from(&*text);
+                assert_eq!(Json::parse(json.to_string().as_bytes()).unwrap(), json);
+            }
+        }
+    }
 
     #[test]
     fn json_round_trips() {

@@ -1,6 +1,6 @@
 //! Transactions that read, decide and write.
 
-use super::{error_in, operations, statement_result, Arg, Done, Row};
+use super::{error_in, first_result, operations, Arg, Done, Row};
 use crate::host::{call, take_json};
 use crate::{Error, Json, Result};
 
@@ -53,7 +53,7 @@ impl Transaction {
 
     fn run(&mut self, call: &str, sql: &str, args: &[Arg]) -> Result<Done> {
         let members = format!(r#""transaction":{},"keep_open":{},"#, self.id, self.is_open);
-        statement_result(&send(call, &members, sql, args)?["results"][0])
+        first_result(send(call, &members, sql, args)?)
     }
 
     /// Runs a statement and returns its rows, which include the transaction's own changes.

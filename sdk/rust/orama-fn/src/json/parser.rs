@@ -1,6 +1,6 @@
 //! Parses JSON.
 
-use super::Json;
+use super::{split_plain, Json};
 
 /// Deeper nesting is rejected, because the parser would overflow the stack.
 const DEPTH_MAX: usize = 128;
@@ -23,7 +23,9 @@ impl<'a> Parser<'a> {
     /// Skips whitespace and returns the next byte.
     fn peek(&mut self) -> Option<u8> {
         let rest = &self.text.as_bytes()[self.at..];
-        let spaces = rest.iter().take_while(|b| b" \t\r\n".contains(b));
+        let spaces = rest
+            .iter()
+            .take_while(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n'));
         self.at += spaces.count();
         self.text.as_bytes().get(self.at).copied()
     }
@@ -102,18 +104,20 @@ impl<'a> Parser<'a> {
     /// `null`, `true`, `false` or a number.
     fn word(&mut self) -> Result<Json, String> {
         let rest = &self.text[self.at..];
-        let end = rest.find(|c: char| !(c.is_ascii_alphanumeric() || "+-.".contains(c)));
+        let is_in_word =
+            |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.');
+        let end = rest.bytes().position(|byte| !is_in_word(byte));
         let word = &rest[..end.unwrap_or(rest.len())];
         let value = match word {
             "null" => Json::Null,
             "true" => Json::Bool(true),
             "false" => Json::Bool(false),
             _ if !is_number(word) => return Err(self.unexpected("a value")),
-            _ => match (word.parse(), word.parse()) {
-                (Ok(integer), _) => Json::Integer(integer),
-                (_, Ok(real)) if is_rounded_integer(word, real) => Json::rounded(real),
-                (_, Ok(real)) => Json::Real(real),
-                _ => return Err(self.unexpected("a value")),
+            _ => match word.parse().map_err(|_| word.parse()) {
+                Ok(integer) => Json::Integer(integer),
+                Err(Ok(real)) if is_rounded_integer(word, real) => Json::rounded(real),
+                Err(Ok(real)) => Json::Real(real),
+                Err(Err(_)) => return Err(self.unexpected("a value")),
             },
         };
         self.at += word.len();
@@ -123,17 +127,19 @@ impl<'a> Parser<'a> {
     fn string(&mut self) -> Result<String, String> {
         let text = self.text;
         let start = self.at;
-        let mut characters = text[start + 1..].char_indices();
+        let mut characters = text[start + 1..].chars();
         let mut string = String::new();
         let unterminated = || format!("the text at byte {start} does not end");
         loop {
-            let (at, c) = characters.next().ok_or_else(unterminated)?;
-            let c = match c {
+            let (plain, rest) = split_plain(characters.as_str());
+            string.push_str(plain);
+            characters = rest.chars();
+            let c = match characters.next().ok_or_else(unterminated)? {
                 '"' => {
-                    self.at = start + 1 + at + 1;
+                    self.at = text.len() - characters.as_str().len();
                     return Ok(string);
                 }
-                '\\' => match characters.next().ok_or_else(unterminated)?.1 {
+                '\\' => match characters.next().ok_or_else(unterminated)? {
                     'n' => '\n',
                     't' => '\t',
                     'r' => '\r',
@@ -144,8 +150,7 @@ impl<'a> Parser<'a> {
                         .ok_or_else(|| format!("a wrong \\u in the text at byte {start}"))?,
                     c => return Err(format!("\\{c} in the text at byte {start}")),
                 },
-                c if c < ' ' => return Err(format!("{c:?} in the text at byte {start}")),
-                c => c,
+                c => return Err(format!("{c:?} in the text at byte {start}")),
             };
             string.push(c);
         }
@@ -162,26 +167,29 @@ fn is_number(word: &str) -> bool {
     let digits = word.strip_prefix('-').unwrap_or(word).as_bytes();
     match digits {
         [b'0', b'0'..=b'9', ..] => false,
-        [b'0'..=b'9', ..] => !word.ends_with('.') && !word.contains(".e") && !word.contains(".E"),
+        [b'0'..=b'9', ..] => {
+            let mut from_point = digits.iter().skip_while(|byte| **byte != b'.');
+            from_point.next().is_none() || from_point.next().is_some_and(u8::is_ascii_digit)
+        }
         _ => false,
     }
 }
 
 /// Decodes a `\u` escape, including a surrogate pair.
-fn escaped(characters: &mut std::str::CharIndices<'_>) -> Option<char> {
+fn escaped(characters: &mut std::str::Chars<'_>) -> Option<char> {
     let first = four_digits(characters)?;
     if !(0xd800..0xdc00).contains(&first) {
         return char::from_u32(first);
     }
-    if (characters.next()?.1, characters.next()?.1) != ('\\', 'u') {
+    if (characters.next()?, characters.next()?) != ('\\', 'u') {
         return None;
     }
     let second = four_digits(characters).filter(|unit| (0xdc00..0xe000).contains(unit))?;
     char::from_u32(0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00))
 }
 
-fn four_digits(characters: &mut std::str::CharIndices<'_>) -> Option<u32> {
+fn four_digits(characters: &mut std::str::Chars<'_>) -> Option<u32> {
     (0..4).try_fold(0, |number, _| {
-        Some(number << 4 | characters.next()?.1.to_digit(16)?)
+        Some(number << 4 | characters.next()?.to_digit(16)?)
     })
 }
