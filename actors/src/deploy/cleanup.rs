@@ -33,16 +33,17 @@ impl Deployer {
         self.meta.catch_up().await.map_err(|error| error.message)?;
         let keep = self.meta.referenced_blobs();
         let compiled = self.runtime.erase(keep.clone()).await;
-        let snapshots = self.sweep_env_snapshots().await;
+        let snapshots = self.sweep_outdated().await;
         let blobs = self.blobs.store().erase(keep, min_age).await;
         compiled.and(snapshots).map_err(|error| error.to_string())?;
         blobs.map_err(|error| error.to_string())
     }
 
-    /// Each change of `env` leaves a snapshot with the old values, while its module stays in use.
-    async fn sweep_env_snapshots(&self) -> Result<(), ModuleError> {
+    /// Each change of `env` leaves a snapshot with the old values, while its module stays in use. An old version keeps its
+    /// module for a rollback, but not the compiled functions that speed up such a change.
+    async fn sweep_outdated(&self) -> Result<(), ModuleError> {
         let current = prefetch::current(self.meta.active_functions());
-        self.runtime.sweep_env_snapshots(&current).await
+        self.runtime.sweep_outdated(&current).await
     }
 
     /// Deletes blobs and compiled modules that no version refers to. No deploy runs on this node meanwhile,
@@ -63,7 +64,7 @@ impl Deployer {
         }
         let keep = self.meta.referenced_blobs();
         let compiled = self.runtime.sweep(keep.clone()).await;
-        if let Err(error) = self.sweep_env_snapshots().await {
+        if let Err(error) = self.sweep_outdated().await {
             tracing::warn!(%error, "unused snapshots could not be removed");
         }
         match self.blobs.store().sweep(keep, min_age).await {

@@ -117,7 +117,7 @@ impl CodeName {
         Self(format!("{module}{SNAPSHOT}{settings}{WITH_ENV}"))
     }
 
-    /// A module's individually compiled functions, which are kept until its snapshot is compiled.
+    /// A module's individually compiled functions, from which its snapshots are compiled.
     pub(crate) fn functions(cid: &ContentId) -> Self {
         Self(format!("{cid}{SNAPSHOT}{FUNCTIONS}"))
     }
@@ -215,10 +215,9 @@ impl Cache {
         Err(first_error.unwrap_or_else(|| wasmtime::Error::msg("there is no engine")))
     }
 
-    /// Reads a file after checking it against its record, and deletes it. `None` when it is missing or damaged.
-    pub(crate) fn take(&self, name: &CodeName) -> io::Result<Option<Vec<u8>>> {
+    /// Reads a file after checking it against its record. `None` when it is missing or damaged.
+    pub(crate) fn read(&self, name: &CodeName) -> io::Result<Option<Vec<u8>>> {
         let files = open(&self.path(name, CHECK))?.zip(open(&self.path(name, CODE))?);
-        self.remove(name)?;
         let Some((check, mut file)) = files else {
             return Ok(None);
         };
@@ -313,19 +312,16 @@ impl Cache {
             } else {
                 keep.contains(&cid) && !(is_idle && self.path(&name, SCRIPT).exists())
             };
-            if name == CodeName::functions(&cid) {
-                // Delete leftover compiled functions that no snapshot has used.
+            if !is_kept {
                 self.remove(&name)?;
-            } else if !is_kept {
-                self.remove(&name)?;
-                removed += 1;
+                removed += u64::from(name != CodeName::functions(&cid));
             }
         }
         Ok(removed)
     }
 
-    /// Deletes the snapshots with environment variables that are not in `keep`.
-    pub(crate) fn sweep_env_snapshots(&self, keep: &HashSet<CodeName>) -> io::Result<()> {
+    /// Deletes the snapshots with environment variables, and the compiled functions, that are not in `keep`.
+    pub(crate) fn sweep_outdated(&self, keep: &HashSet<CodeName>) -> io::Result<()> {
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
             let name = CodeName(
@@ -335,7 +331,8 @@ impl Cache {
                     .into_owned(),
             );
             let whole = name.0.split(ENDS_AT).next().unwrap_or_default();
-            if whole.ends_with(WITH_ENV) && !keep.contains(&CodeName(whole.to_owned())) {
+            let can_be_outdated = whole.ends_with(WITH_ENV) || whole.ends_with(FUNCTIONS);
+            if can_be_outdated && !keep.contains(&CodeName(whole.to_owned())) {
                 self.remove(&name)?;
             }
         }

@@ -82,7 +82,7 @@ pub(crate) struct Modules {
     winch: Option<Linker<Guest>>,
     engines: Engines,
     last_sweep: Mutex<Option<u64>>,
-    cache: Cache,
+    pub(super) cache: Cache,
     sharing: OnceLock<Sharing>,
     metrics: Arc<Metrics>,
     /// The budget for the compiler's processes.

@@ -94,18 +94,15 @@ impl Runtime {
         self.inner.modules.is_for_development()
     }
 
-    /// Deletes the snapshots that hold environment variables, except those of these versions.
-    pub(crate) async fn sweep_env_snapshots(
+    /// Deletes the snapshots that hold environment variables and the compiled functions, except those of these versions.
+    pub(crate) async fn sweep_outdated(
         &self,
         keep: &[Arc<FunctionVersion>],
     ) -> Result<(), ModuleError> {
         let programs = keep
             .iter()
             .map(|it| Program::of(it.wasm_cid, &it.name, &it.spec));
-        self.inner
-            .modules
-            .sweep_env_snapshots(programs.collect())
-            .await
+        self.inner.modules.sweep_outdated(programs.collect()).await
     }
 
     /// The receiver of snapshot requests. Only the first call returns it.

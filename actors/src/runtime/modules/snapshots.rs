@@ -25,14 +25,15 @@ impl Modules {
         self.has_snapshot(program) || self.fetch(&Code::snapshot(program)).await.is_ok()
     }
 
-    /// Deletes the snapshots with environment variables, except those of these programs.
-    pub(crate) async fn sweep_env_snapshots(
+    /// Deletes the snapshots with environment variables and the compiled functions, except those of these programs.
+    pub(crate) async fn sweep_outdated(
         self: &Arc<Self>,
         keep: Vec<Program>,
     ) -> Result<(), ModuleError> {
         let modules = self.clone();
         blocking(move || {
-            let keep = HashSet::from_iter(keep.iter().map(CodeName::snapshot));
+            let names = |it: &Program| [CodeName::snapshot(it), CodeName::functions(&it.module)];
+            let keep = HashSet::from_iter(keep.iter().flat_map(names));
             let is_unwanted = |program: &Program| {
                 program.has_settings() && !keep.contains(&CodeName::whole_snapshot(program))
             };
@@ -41,10 +42,7 @@ impl Modules {
                     modules.loaded.measure_again(&cid);
                 }
             }
-            modules
-                .cache
-                .sweep_env_snapshots(&keep)
-                .map_err(unavailable)
+            modules.cache.sweep_outdated(&keep).map_err(unavailable)
         })
         .await
     }
@@ -130,7 +128,7 @@ impl Modules {
         let compiler = self.compiler_for(module.pre.module());
         let program = program.clone();
         let taken = blocking(move || {
-            let functions = modules.cache.take(&functions).map_err(unavailable)?;
+            let functions = modules.cache.read(&functions).map_err(unavailable)?;
             let (wasm, _) = to_compile(wasm);
             // A memory shortage is transient, and not the function's fault.
             let short_of_memory = Cell::new(false);

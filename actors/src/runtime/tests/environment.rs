@@ -7,6 +7,7 @@ use orama_proto::function::FunctionVersion;
 
 use super::Node;
 use super::modules::id_of;
+use crate::runtime::cache::{CodeMetadata, CodeName};
 use crate::runtime::{Call, Start};
 
 /// A reactor that reads its environment while it initialises, and returns it.
@@ -76,11 +77,33 @@ async fn each_environment_has_its_own_snapshot_until_no_version_uses_it() {
     assert_eq!(output("old").await, "ORAMA_SNAPSHOT=1\0KEY=old\0");
 
     let current = [call("new").function];
-    node.runtime.sweep_env_snapshots(&current).await.unwrap();
+    node.runtime.sweep_outdated(&current).await.unwrap();
     assert!(!node.runtime.has_snapshot(&program("old")));
     assert!(node.runtime.has_snapshot(&program("new")));
     assert_eq!(output("old").await, "KEY=old\0");
     assert_eq!(output("new").await, "ORAMA_SNAPSHOT=1\0KEY=new\0");
+}
+
+#[tokio::test]
+async fn compiled_functions_outlast_snapshots_until_their_module_is_not_current() {
+    let node = Node::new();
+    let wat = reactor("orama_wants_env");
+    let module = node.prepare(&wat).await;
+    let function = call_with(&node, &wat, &[("KEY", "value")]).function;
+    // Only a large module gets this file by itself.
+    let cache = &node.runtime.inner.modules.cache;
+    let name = CodeName::functions(&function.wasm_cid);
+    cache.store(&name, &[], CodeMetadata::default()).unwrap();
+
+    let wasm = async { Ok(Bytes::from(wat::parse_str(&wat).unwrap())) };
+    let program = module.program(&function);
+    let start = node.runtime.take_snapshot(&module, &program, wasm).await;
+    assert!(matches!(start, Start::Snapshot(..)), "{start:?}");
+    node.runtime.sweep([function.wasm_cid].into()).await;
+    node.runtime.sweep_outdated(&[function]).await.unwrap();
+    assert!(cache.contains(&name));
+    node.runtime.sweep_outdated(&[]).await.unwrap();
+    assert!(!cache.contains(&name));
 }
 
 #[tokio::test]
