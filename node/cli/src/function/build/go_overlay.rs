@@ -1,4 +1,4 @@
-//! Adds what a module of standard Go lacks, the patches of its standard library, and the warm-up of `encoding/json`.
+//! Adds what a module of standard Go lacks, the patches of its standard library, and the warm-up of its caches.
 //! The files reach the compiler through `-overlay`, so the project is not changed.
 
 use std::collections::BTreeMap;
@@ -31,17 +31,16 @@ const HAS_TIME_ZONES: &str = "corrupt embedded tzdata";
 const INDEX: &str = "overlay.json";
 /// A package of its own cannot collide with the program's names, and is initialised before `main`.
 const WARM_UP_PACKAGE: &str = "orama_added_warmup";
-const WARM_UP: [(&str, &str); 3] = [
+const DETECTS_SNAPSHOT: &str =
+    include_str!("../../../../../sdk/go/fn/internal/warmup/snapshot_wasm.go");
+const JSON_WARM_UP: [(&str, &str); 2] = [
     ("all_types.go", include_str!("go_overlay/all_types.go.txt")),
-    (
-        "snapshot_wasm.go",
-        include_str!("../../../../../sdk/go/fn/internal/warmup/snapshot_wasm.go"),
-    ),
     (
         "warmup.go",
         include_str!("../../../../../sdk/go/fn/internal/warmup/warmup.go"),
     ),
 ];
+const ED25519_WARM_UP: (&str, &str) = ("ed25519.go", include_str!("go_overlay/ed25519.go.txt"));
 const TRANSPORT: &str = include_str!("go_overlay/transport.go.txt");
 const WITH_SOCKETS: &str = include_str!("go_overlay/with_sockets.go.txt");
 const WITHOUT_SOCKETS: &str = include_str!("go_overlay/without_sockets.go.txt");
@@ -103,13 +102,29 @@ impl Overlay {
         self.dir.path()
     }
 
-    pub(super) fn add_warm_up(&mut self, packages: &Dependencies) -> Result<()> {
-        for (name, source) in WARM_UP {
+    /// Returns whether the program has anything to warm up.
+    pub(super) fn add_warm_up(&mut self, packages: &Dependencies) -> Result<bool> {
+        let mut files = Vec::new();
+        if packages.get("encoding/json").is_some() {
+            files.extend(JSON_WARM_UP);
+        }
+        // `net/http` depends on the package too, but most programs with it sign nothing.
+        if packages.get("crypto/ed25519").is_some()
+            && packages.mention_any(&["\"crypto/ed25519\""], |_| false)?
+        {
+            files.push(ED25519_WARM_UP);
+        }
+        if files.is_empty() {
+            return Ok(false);
+        }
+        files.push(("snapshot_wasm.go", DETECTS_SNAPSHOT));
+        for (name, source) in files {
             self.add(&format!("{WARM_UP_PACKAGE}/{name}"), source)?;
         }
         let main = packages.main().unwrap_or(".");
         let import = format!("package main\n\nimport _ \"{main}/{WARM_UP_PACKAGE}\"\n");
-        self.add(&format!("{WARM_UP_PACKAGE}.go"), &import)
+        self.add(&format!("{WARM_UP_PACKAGE}.go"), &import)?;
+        Ok(true)
     }
 
     pub(super) fn remove_warm_up(&mut self) {

@@ -355,16 +355,15 @@ impl Build<'_> {
         Ok(())
     }
 
-    /// Runs the build with the warm-up of `encoding/json`. Returns false if the program does not need it, or if that
+    /// Runs the build with the warm-up of caches. Returns false if the program does not need it, or if that
     /// build fails. The plain build then reports the errors, if they are the program's.
     async fn run_with_warm_up(&mut self, packages: &Dependencies) -> Result<bool> {
         let manifest = &self.project.manifest;
         // A persistent instance fills its caches only once anyway.
         let is_unwanted = manifest.build.is_plain || manifest.spec.options.ws_persistent;
-        if is_unwanted || packages.get("encoding/json").is_none() {
+        if is_unwanted || !self.overlay.add_warm_up(packages)? {
             return Ok(false);
         }
-        self.overlay.add_warm_up(packages)?;
         let mut command = self.command()?;
         command
             .current_dir(&self.project.dir)
