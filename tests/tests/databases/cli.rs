@@ -298,3 +298,35 @@ async fn failed_import_reports_the_line_and_the_applied_statements() {
         .await
         .expect_code(1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_among_merged_rows_names_its_line_and_can_be_resumed() {
+    let node = Node::start().await;
+    let (_tenant, orama) = tenant(&node, "merged").await;
+    // The rows fill more than one transaction.
+    let write = |duplicate: u32| {
+        let mut dump = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n\
+            CREATE TABLE t(a INTEGER PRIMARY KEY, b);\n"
+            .to_owned();
+        for line in 4..2000 {
+            let id = if line == duplicate { 4 } else { line };
+            dump += &format!("INSERT INTO t VALUES({id},'{line:600}');\n");
+        }
+        std::fs::write(orama.home().join("a.sql"), dump + "COMMIT;\n").unwrap();
+    };
+    write(1900);
+    let output = orama.run(&["db", "import", "a.sql"]).await.expect_code(1);
+    let error = output.stderr;
+    assert!(
+        error.contains("line 1900: ") && error.contains("UNIQUE"),
+        "{error}"
+    );
+    let (_, advice) = error.split_once("--from ").unwrap();
+    let from = advice.split(|c: char| !c.is_ascii_digit()).next().unwrap();
+    write(0);
+    let resumed = orama.json(&["db", "import", "a.sql", "--from", from]).await;
+    assert_eq!(resumed["transactions"], 1);
+    let query = "SELECT count(*) AS n FROM t WHERE a = CAST(b AS INTEGER)";
+    let rows = orama.json(&["db", "query", query]).await;
+    assert_eq!(rows["items"], json!([{"n": 1996}]));
+}

@@ -189,6 +189,9 @@ pub(crate) fn without_literals(sql: &str) -> String {
 pub(crate) fn without_quoted_strings(sql: &str) -> String {
     const BEFORE_NAMES: &str =
         ". add as column exists from index into join references set table to trigger update view";
+    if !sql.contains('"') {
+        return sql.to_owned();
+    }
     let mut out = String::with_capacity(sql.len());
     let mut tokens = Tokens::new(sql);
     let mut last = "";
@@ -299,7 +302,7 @@ impl Scan {
 }
 
 pub(super) fn lines(text: &str) -> usize {
-    text.bytes().filter(|b| *b == b'\n').count()
+    memchr::memchr_iter(b'\n', text.as_bytes()).count()
 }
 
 /// What kind of statement it is so far: the body of a trigger has semicolons inside.
@@ -376,7 +379,11 @@ impl<'a> Tokens<'a> {
     /// The length through the next `end` at or after `from`. Without an `end`, the token takes the rest and stays open.
     /// A doubled quote yields two adjacent strings, which splits the same way.
     fn until(&mut self, text: &str, from: usize, end: &'static str) -> usize {
-        match text.get(from..).and_then(|rest| rest.find(end)) {
+        let find = |rest: &str| match end.as_bytes() {
+            [byte] => memchr::memchr(*byte, rest.as_bytes()),
+            _ => rest.find(end),
+        };
+        match text.get(from..).and_then(find) {
             Some(at) => from + at + end.len(),
             None => {
                 self.open = Some(end);

@@ -1,10 +1,11 @@
 //! `orama db import`: sends a file of SQL, or the contents of an SQLite file, in transactions.
 //!
 //! The whole file is validated before anything is sent. A failed transaction is rolled back and ends the import.
-//! Earlier transactions stay committed, and the error says where to resume. Nothing is sent twice.
+//! Earlier transactions stay committed, and the error says where to resume. Nothing is committed twice.
 
 mod batch;
 mod control;
+mod inserts;
 mod key_checks;
 mod operation;
 mod replace;
@@ -139,7 +140,9 @@ pub(super) async fn run(
         KeyChecks::AsWritten(_) => None,
     };
     let mut import = Import::new(client, summary, &args);
-    import.send_all(app, &args.file, source, interrupt).await?;
+    if let Some(source) = import.send_all(app, &args.file, source, interrupt).await? {
+        import.send_all(app, &args.file, source, interrupt).await?;
+    }
     for rebuild in &rebuilds {
         let failed = |error: CliError| {
             error.and(format_args!(
@@ -217,6 +220,8 @@ struct Import<'a> {
     is_dump: bool,
     /// The first statement to send, counted from 1.
     from: usize,
+    /// Whether consecutive inserts are sent as one statement.
+    merges: bool,
     /// The number of statements in the file.
     total: usize,
     key_checks: KeyChecks,
@@ -239,6 +244,7 @@ impl<'a> Import<'a> {
             reading: reading(args),
             is_dump: summary.is_dump,
             from: args.from,
+            merges: summary.is_dump || summary.key_checks == KeyChecks::AtEnd,
             total: summary.statements,
             key_checks: summary.key_checks,
             statements: 0,
@@ -250,21 +256,26 @@ impl<'a> Import<'a> {
         }
     }
 
+    /// Returns the source if a merged statement has failed. The next call then sends the rest without merging, so that
+    /// an error names its line.
     async fn send_all(
         &mut self,
         app: &mut App,
         file: &Path,
         source: Source,
         interrupt: &mut Interrupt,
-    ) -> Result<()> {
+    ) -> Result<Option<Source>> {
         let (sender, mut batches) = mpsc::channel(READ_AHEAD);
         let reading = self.reading;
         let from = self.from;
+        let merges = self.merges;
         let key_checks = self.key_checks;
         let mut progress = Progress::begin(app, "statements", self.total);
-        let reader_task =
-            tokio::task::spawn_blocking(move || source.read(reading, from, key_checks, &sender));
-        loop {
+        let reader_task = tokio::task::spawn_blocking(move || {
+            let read = source.read(reading, from, merges, key_checks, &sender);
+            (read, source)
+        });
+        while self.merges == merges {
             let batch = tokio::select! {
                 batch = batches.recv(), if !self.is_interrupted => batch,
                 () = interrupt.next(), if !self.is_interrupted => {
@@ -280,9 +291,11 @@ impl<'a> Import<'a> {
             let reached = self.last.map_or(0, |last| last.number);
             progress.reached(app, reached);
         }
+        drop(batches);
         match reader_task.await {
-            Ok(Ok(()) | Err(ReadError::Closed)) => Ok(()),
-            Ok(Err(error)) => Err(CliError::in_file(
+            Ok((_, source)) if self.merges != merges => Ok(Some(source)),
+            Ok((Ok(()) | Err(ReadError::Closed), _)) => Ok(None),
+            Ok((Err(error), _)) => Err(CliError::in_file(
                 file,
                 format!("{error}{}", self.resume_advice()),
             )),
@@ -292,9 +305,11 @@ impl<'a> Import<'a> {
 
     async fn send(&mut self, app: &mut App, batch: Batch, interrupt: &mut Interrupt) -> Result<()> {
         let positions = batch.positions.clone();
-        let Some(last) = positions.last() else {
+        let Some(first) = positions.first() else {
             return Ok(());
         };
+        let last = batch.last;
+        let has_merged = batch.has_merged;
         let leading_pragmas = batch.leading_pragmas();
         let keys = batch.keys;
         let statements = batch.statements;
@@ -318,12 +333,22 @@ impl<'a> Import<'a> {
                 }
             }
         };
-        if let Err(error) = result {
-            return Err(self.explain_failure(error, leading_pragmas, keys, &positions));
+        match result {
+            Ok(()) => {}
+            Err(CliError::Api(failure))
+                if has_merged && failure.changed_nothing() && failure.failed_index.is_some() =>
+            {
+                self.merges = false;
+                self.from = first.number;
+                return Ok(());
+            }
+            Err(error) => {
+                return Err(self.explain_failure(error, leading_pragmas, keys, &positions, last));
+            }
         }
         self.statements += statements;
         self.transactions += 1;
-        self.last = Some(*last);
+        self.last = Some(last);
         self.skipped_foreign_keys |= keys.off;
         // An interrupt during the last transaction has no effect.
         self.is_interrupted &= last.number < self.total;
@@ -337,8 +362,9 @@ impl<'a> Import<'a> {
         leading_pragmas: usize,
         keys: ForeignKeys,
         positions: &[StatementPosition],
+        last: StatementPosition,
     ) -> CliError {
-        let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
+        let Some(first) = positions.first() else {
             return error;
         };
         if !self.can_resume {

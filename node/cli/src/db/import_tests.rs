@@ -25,7 +25,8 @@ async fn import_is_batched_and_skips_begin_and_commit() {
     let file = dir.path().join("a.sql");
     let mut text = String::from("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n");
     for n in 0..150 {
-        text.push_str(&format!("INSERT INTO t VALUES({n});\n"));
+        // Inserts into different tables are not merged.
+        text.push_str(&format!("INSERT INTO t{n} VALUES({n});\n"));
     }
     text.push_str("COMMIT;\n");
     std::fs::write(&file, text).unwrap();

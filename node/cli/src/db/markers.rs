@@ -144,10 +144,13 @@ impl Parts {
 
 /// Whether a marker begins a down part with statements. It does not copy the text.
 pub(super) fn has_down_part(text: &str) -> bool {
-    other_down_marker(text).is_some()
-        || tokens_and_comments(text).any(|(offset, token)| {
-            matches!(marker(token), Some(Marker::Down(_))) && has_statements(&text[offset..])
-        })
+    let contains = |start: &str| memchr::memmem::find(text.as_bytes(), start.as_bytes()).is_some();
+    let begins_part = |(offset, token): (usize, &str)| {
+        matches!(marker(token), Some(Marker::Down(_))) && has_statements(&text[offset..])
+    };
+    // A marker is a comment, and most dumps have none.
+    (contains("--") || contains("/*"))
+        && (other_down_marker(text).is_some() || tokens_and_comments(text).any(begins_part))
 }
 
 /// The first comment between two statements that reads like the start of a down part, with its offset.

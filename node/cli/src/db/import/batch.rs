@@ -1,5 +1,7 @@
 //! Statements that are sent together as one transaction.
 
+use std::io::Write;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_OPS_MAX, SQL_TRANSACTION_OPS_MAX};
@@ -7,6 +9,7 @@ use orama_proto::sql::{Counters, SchemaChecks, SqlOp, SqlValue};
 use orama_sql::KeyPragma;
 
 use super::TRANSACTION;
+use super::inserts::Merged;
 use crate::client::Client;
 use crate::db::STATEMENT_TIMEOUT;
 use crate::error::Result;
@@ -85,6 +88,10 @@ pub(in crate::db) struct Batch {
     pub(super) keys: ForeignKeys,
     /// The limit on the number of statements.
     ops_max: usize,
+    /// The position of the last statement that comes from the file.
+    pub(super) last: StatementPosition,
+    /// Whether one of its statements stands for several of the file.
+    pub(super) has_merged: bool,
 }
 
 impl Batch {
@@ -97,6 +104,8 @@ impl Batch {
             json: format!("{{\"ops\":[{json}"),
             keys,
             ops_max: SQL_OPS_MAX,
+            last: StatementPosition::default(),
+            has_merged: false,
         }
     }
 
@@ -144,7 +153,16 @@ impl Batch {
 
     pub(in crate::db) fn push(&mut self, json: &str, bytes: usize, position: StatementPosition) {
         self.statements += 1;
+        self.last = position;
         self.add(json, bytes, position);
+    }
+
+    /// Like [`Self::push`], with the JSON of `merged`.
+    pub(super) fn push_merged(&mut self, json: &str, bytes: usize, merged: &Merged) {
+        self.statements += merged.statements();
+        self.last = merged.last;
+        self.has_merged |= merged.statements() > 1;
+        self.add(json, bytes, merged.first);
     }
 
     /// Adds a statement that has no position in the file, without checking the limits.
@@ -234,37 +252,45 @@ impl Batch {
     }
 }
 
-/// A statement as JSON, and the bytes of its text and values as the server counts them.
+/// A statement as JSON, and its [`size`].
 pub(in crate::db) fn encoded(op: &SqlOp) -> (String, usize) {
-    let mut json = format!(
-        "{{\"kind\":\"exec\",\"sql\":{}",
-        serde_json::Value::from(op.sql.as_str())
-    );
-    let mut bytes = op.sql.len();
-    if !op.args.is_empty() {
-        let args: Vec<String> = op.args.iter().map(|arg| value(arg, &mut bytes)).collect();
-        json.push_str(&format!(",\"args\":[{}]", args.join(",")));
-    }
-    json.push('}');
-    (json, bytes)
+    let bytes = size(op);
+    let mut json = Vec::with_capacity(bytes + 64);
+    // Neither writing to memory nor these types can fail.
+    let _ = write_op(&mut json, op);
+    (String::from_utf8(json).unwrap_or_default(), bytes)
 }
 
-fn value(value: &SqlValue, bytes: &mut usize) -> String {
-    *bytes += VALUE_FRAME_BYTES;
-    match value {
-        SqlValue::Null => "null".into(),
-        SqlValue::Integer(integer) => integer.to_string(),
-        // `Debug` prints a point or an exponent, without which the server would read an integer.
-        SqlValue::Real(real) => format!("{real:?}"),
-        SqlValue::Text(text) => {
-            *bytes += text.len();
-            serde_json::Value::from(text.as_str()).to_string()
-        }
-        SqlValue::Blob(blob) => {
-            *bytes += blob.len();
-            format!("{{\"blob\":\"{}\"}}", STANDARD.encode(blob))
+/// The bytes of a statement's text and values as the server counts them.
+pub(super) fn size(op: &SqlOp) -> usize {
+    let content = |value: &SqlValue| match value {
+        SqlValue::Text(text) => text.len(),
+        SqlValue::Blob(blob) => blob.len(),
+        _ => 0,
+    };
+    op.sql.len() + VALUE_FRAME_BYTES * op.args.len() + op.args.iter().map(content).sum::<usize>()
+}
+
+fn write_op(json: &mut Vec<u8>, op: &SqlOp) -> std::io::Result<()> {
+    json.extend_from_slice(br#"{"kind":"exec","sql":"#);
+    serde_json::to_writer(&mut *json, &op.sql)?;
+    for (index, value) in op.args.iter().enumerate() {
+        json.extend_from_slice(if index == 0 { br#","args":["# } else { b"," });
+        match value {
+            SqlValue::Null => json.extend_from_slice(b"null"),
+            SqlValue::Integer(integer) => serde_json::to_writer(&mut *json, integer)?,
+            // `Debug` prints a point or an exponent, without which the server would read an integer.
+            SqlValue::Real(real) => write!(json, "{real:?}")?,
+            SqlValue::Text(text) => {
+                serde_json::to_writer(&mut *json, text)?;
+            }
+            SqlValue::Blob(blob) => {
+                write!(json, "{{\"blob\":\"{}\"}}", STANDARD.encode(blob))?;
+            }
         }
     }
+    json.extend_from_slice(if op.args.is_empty() { b"}" } else { b"]}" });
+    Ok(())
 }
 
 #[cfg(test)]

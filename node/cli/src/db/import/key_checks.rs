@@ -62,12 +62,17 @@ impl Survey {
     pub(super) fn statement(&mut self, sql: &str, json_bytes: usize) {
         self.ops += 1;
         self.json_bytes += json_bytes;
+        if sql.starts_with("INSERT INTO ") {
+            self.has_rows = true;
+            self.is_iterdump &= sql.starts_with("INSERT INTO \"");
+            return;
+        }
         let owned = leading_words(sql, 3);
         match Vec::from_iter(owned.iter().map(String::as_str))[..] {
             ["insert", "or", "replace"] => self.needs_actions = true,
             ["insert", ..] => {
                 self.has_rows = true;
-                self.is_iterdump &= sql.starts_with("INSERT INTO \"");
+                self.is_iterdump = false;
             }
             ["drop", "table", _] => self.needs_actions |= self.enables,
             ["create", "table", _] => self.has_table_after_rows |= self.has_rows,

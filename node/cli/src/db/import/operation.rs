@@ -27,10 +27,6 @@ pub(super) fn encode_checked(
     op: &SqlOp,
 ) -> Result<(String, usize), ReadError> {
     let (json, bytes) = encoded(op);
-    let subject = match table_of(&op.sql) {
-        Some(table) => format!("the row of table {table}"),
-        None => "the statement".to_owned(),
-    };
     let reason = if op.sql.len() > SQL_STATEMENT_MAX_BYTES {
         too_long(op.sql.len(), SQL_STATEMENT_MAX_BYTES)
     } else if bytes > SQL_REQUEST_MAX_BYTES {
@@ -43,6 +39,10 @@ pub(super) fn encode_checked(
         format!("{args} values, the limit is {SQL_PARAMETERS_MAX}")
     } else {
         return Ok((json, bytes));
+    };
+    let subject = match table_of(&op.sql) {
+        Some(table) => format!("the row of table {table}"),
+        None => "the statement".to_owned(),
     };
     let message = format!("{subject} has {reason}");
     Err(ReadError::Rejected(position, message))

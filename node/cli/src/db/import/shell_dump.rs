@@ -37,6 +37,7 @@ pub(super) fn is_dump_with_virtual_tables(text: &str) -> bool {
         .next()
         .and_then(|parsed| KeyPragma::parse(parsed.sql));
     first == Some(KeyPragma::Enforce(false))
+        && memchr::memmem::find(text.as_bytes(), b"writable_schema").is_some()
         && statements.any(|parsed| writes_schema(&parsed))
         && statements
             .last()

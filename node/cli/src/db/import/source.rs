@@ -5,12 +5,14 @@ use std::io::Read;
 use std::path::Path;
 
 use encoding_rs::Encoding;
+use orama_proto::limits::{KIB, SQL_OPS_MAX};
 use orama_proto::sql::{SqlOp, SqlValue, quote_identifier};
 use orama_sql::{Dump, DumpError, KeyPragma, SqlSpan, builds_index, sql_statements};
 use tokio::sync::mpsc;
 
-use super::batch::{Batch, ForeignKeys, StatementPosition};
+use super::batch::{Batch, ForeignKeys, StatementPosition, size};
 use super::control::{self, Control};
+use super::inserts::{InsertStart, Merged};
 use super::key_checks::{KeyChecks, Survey};
 use super::operation::{bounded_op, encode_checked, import_op};
 use super::shell_dump::{
@@ -28,6 +30,8 @@ pub(in crate::db) const SQL_FILE_MAX_BYTES: usize = 1 << 30;
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The beginning of dumps by the sqlite3 shell.
 const DUMP_PREFIX: &str = "PRAGMA foreign_keys=OFF;";
+/// A statement of this size is within every limit, however it is encoded.
+const SMALL_MAX_BYTES: usize = 32 * KIB;
 const DOWN_PART: &str =
     "it is a migration with a down part, which an import would run too: use `orama db migrate`";
 
@@ -217,7 +221,13 @@ impl Source {
                     {
                         return Err(ReadError::Rejected(position, go_times::objection(time)));
                     }
-                    survey.statement(&op.sql, encode_checked(position, &op)?.0.len());
+                    // The survey needs the sizes only of a file that may fit into one transaction.
+                    let json_bytes = if statements > SQL_OPS_MAX && size(&op) <= SMALL_MAX_BYTES {
+                        0
+                    } else {
+                        encode_checked(position, &op)?.0.len()
+                    };
+                    survey.statement(&op.sql, json_bytes);
                 }
                 FilePart::ForeignKeys(pragma) => survey.pragma(pragma),
                 FilePart::Tuning(_) => {}
@@ -232,8 +242,8 @@ impl Source {
         })
     }
 
-    /// Sends the statements in transactions, starting at number `from`. Foreign keys are off for an SQLite file,
-    /// because its rows are not in dependency order. An SQL file sets them itself.
+    /// Sends the statements in transactions, starting at number `from`, and perhaps `merges` inserts. Foreign keys are
+    /// off for an SQLite file, because its rows are not in dependency order. An SQL file sets them itself.
     ///
     /// # Errors
     /// When the file cannot be read, or the receiver has ended.
@@ -241,6 +251,7 @@ impl Source {
         &self,
         reading: Reading,
         from: usize,
+        merges: bool,
         key_checks: KeyChecks,
         sender: &mpsc::Sender<Batch>,
     ) -> Result<(), ReadError> {
@@ -254,37 +265,54 @@ impl Source {
                 .blocking_send(std::mem::replace(batch, Batch::new(keys)))
                 .map_err(|_| ReadError::Closed)
         };
-        self.each(reading, |part| {
-            let (position, op) = match part {
-                FilePart::Statement(position, _) if position.number < from => return Ok(()),
-                FilePart::Statement(position, op) => (position, op),
-                FilePart::Tuning(_) => return Ok(()),
-                FilePart::ForeignKeys(_) if key_checks == KeyChecks::AtEnd => return Ok(()),
-                FilePart::ForeignKeys(pragma) => {
-                    keys.apply_pragma(pragma);
-                    return if batch.apply_pragma(pragma) {
-                        Ok(())
-                    } else {
-                        flush(&mut batch, keys)
-                    };
-                }
+        let add = |batch: &mut Batch, keys, merged: Option<Merged>| {
+            let Some(merged) = merged else {
+                return Ok(());
             };
-            let (json, bytes) = encode_checked(position, &op)?;
+            let (json, bytes) = encode_checked(merged.first, &merged.op)?;
             // In a dump, each index build gets its own transaction, where the step limit is higher. Hand-written
             // scripts are not split this way.
-            let needs_own_transaction = self.is_dump() && builds_index(&op.sql);
+            let needs_own_transaction = self.is_dump() && builds_index(&merged.op.sql);
             if !batch.has_room_for(&json, bytes)
                 || (needs_own_transaction && !batch.positions.is_empty())
             {
-                flush(&mut batch, keys)?;
+                flush(batch, keys)?;
             }
-            batch.push(&json, bytes, position);
+            batch.push_merged(&json, bytes, &merged);
             if needs_own_transaction {
-                flush(&mut batch, keys)
+                flush(batch, keys)
             } else {
                 Ok(())
             }
+        };
+        let mut inserts = InsertStart::default();
+        let mut pending = None::<Merged>;
+        self.each(reading, |part| match part {
+            FilePart::Statement(position, _) if position.number < from => Ok(()),
+            FilePart::Statement(position, op) => {
+                // A merged statement would check its references only after its last row.
+                let may_merge = merges && keys.off;
+                let start = may_merge.then(|| inserts.length_in(&op.sql)).flatten();
+                let next = Merged::new(position, op, start);
+                let next = match &mut pending {
+                    Some(pending) => pending.append(next),
+                    None => Some(next),
+                };
+                add(&mut batch, keys, next.and_then(|it| pending.replace(it)))
+            }
+            FilePart::Tuning(_) => Ok(()),
+            FilePart::ForeignKeys(_) if key_checks == KeyChecks::AtEnd => Ok(()),
+            FilePart::ForeignKeys(pragma) => {
+                add(&mut batch, keys, pending.take())?;
+                keys.apply_pragma(pragma);
+                if batch.apply_pragma(pragma) {
+                    Ok(())
+                } else {
+                    flush(&mut batch, keys)
+                }
+            }
         })?;
+        add(&mut batch, keys, pending)?;
         sender.blocking_send(batch).map_err(|_| ReadError::Closed)
     }
 
@@ -318,7 +346,13 @@ impl Source {
                 if is_off {
                     visit(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
                 }
+                let mut inserts = InsertStart::default();
                 for parsed in sql_statements(text) {
+                    // None of the checks below concerns such a statement.
+                    if inserts.length_in(parsed.sql).is_some() {
+                        visit(numbered(Some(parsed.line), bounded_op(parsed.sql))?)?;
+                        continue;
+                    }
                     let op = match reading.classify(&parsed) {
                         Ok(Some(Control::ForeignKeys(pragma))) => {
                             if let KeyPragma::Enforce(is_on) = pragma {
