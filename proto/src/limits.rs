@@ -322,6 +322,10 @@ pub const OBJECT_METADATA_MAX_BYTES: usize = 16 * KIB;
 pub const OBJECT_INLINE_MAX_BYTES: u64 = 64 << 10;
 /// Most keys in a list or a delete.
 pub const OBJECTS_LISTED: usize = 1_000;
+/// Most objects that one request writes.
+pub const OBJECT_BATCH_MAX: usize = 500;
+/// Most bytes of their keys, metadata and values, which must fit into a transaction with the store's name.
+pub const OBJECT_BATCH_MAX_BYTES: usize = 256 * KIB;
 /// Days after which an unfinished multipart upload is deleted.
 pub const OBJECT_UPLOAD_DAYS: u64 = 7;
 /// The time in which a backup must copy objects: the hour for which replaced content is kept, less a margin for clocks.

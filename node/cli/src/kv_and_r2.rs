@@ -1,17 +1,18 @@
 //! `orama kv …` and `orama r2 …`: the entries of KV namespaces and R2 buckets.
 
 mod entry;
+mod upload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use futures::{TryStreamExt, stream};
 use orama_proto::Timestamp;
 use orama_proto::api::kv_and_r2::{ObjectInfo, ObjectPage, Store, StoreKind, StoreList};
 use serde_json::json;
 
 use self::entry::Entry;
+use self::upload::put_all;
 use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Result};
@@ -22,7 +23,6 @@ use crate::storage::TRANSFER_TIMEOUT;
 use crate::table::Table;
 
 const VALUE_PATH: &[&str] = &["objects", "value"];
-const CONCURRENT_WRITES: usize = 8;
 
 #[derive(Debug, Args)]
 pub struct Key {
@@ -167,12 +167,6 @@ pub(crate) async fn import_missing(
     entries.retain(|entry| !existing.contains(&entry.key));
     put_all(client, &store, &entries).await?;
     Ok(entries.len())
-}
-
-async fn put_all(client: &Client, store: &str, entries: &[Entry]) -> Result<()> {
-    stream::iter(entries.iter().map(Ok))
-        .try_for_each_concurrent(CONCURRENT_WRITES, |entry| entry.put(client, store))
-        .await
 }
 
 async fn objects(client: &Client, store: &str, prefix: &str) -> Result<Vec<ObjectInfo>> {

@@ -131,6 +131,37 @@ pub struct StoreUsage {
     pub first_key: Option<String>,
 }
 
+/// The body of `POST /v1/objects/values`.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewObjects {
+    /// Up to 500 objects, with 256 KiB of keys, metadata and values. The last one of a key counts.
+    pub objects: Vec<NewObject>,
+}
+
+/// A small KV value or R2 object.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewObject {
+    /// The object's key.
+    pub key: String,
+    /// The content of up to 64 KiB, in base64.
+    pub value_base64: String,
+    /// The metadata, as the binding encodes it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub metadata: String,
+    /// When the object expires, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires: Option<u64>,
+}
+
+/// The response to `POST /v1/objects/values`.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub struct ObjectsStored {
+    /// The number of objects.
+    pub stored: usize,
+}
+
 /// The response to `DELETE /v1/objects/value`.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub struct ObjectDeleted {

@@ -1,5 +1,6 @@
 //! The guarantees of the object store behind KV and R2: listing, quotas, expiry and isolation.
 
+mod batches;
 mod failures;
 mod uploads;
 

@@ -1,6 +1,7 @@
 //! The object store behind KV and R2: keys in the namespace's database, and large values in files. The guarantees are
 //! in `../OVERVIEW.md`.
 
+mod batch;
 pub(super) mod host;
 mod list;
 mod local_reads;

@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use orama_proto::Timestamp;
-use orama_proto::api::kv_and_r2::StoreKind;
+use orama_proto::api::kv_and_r2::{NewObject, StoreKind};
+use orama_proto::limits::OBJECT_INLINE_MAX_BYTES;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{TRANSFER_TIMEOUT, VALUE_PATH};
+use super::VALUE_PATH;
+use super::upload::send_with_retries;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::text::{into_text, with_encoding_hint};
 
-const ATTEMPTS_MAX: u32 = 30;
 /// Cloudflare's limits, which `sdk/js/runtime/bindings/kv.js` enforces for functions.
 const KV_KEY_MAX_BYTES: usize = 512;
 const KV_METADATA_MAX_BYTES: usize = 1024;
@@ -62,7 +62,7 @@ impl Entry {
 
     /// Checks the limits of the KV binding, which are lower than the API's.
     pub fn check(&self, kind: StoreKind) -> Result<()> {
-        let size = self.file_bytes + self.value.len() as u64;
+        let size = self.value_bytes();
         let is_bad_key = self.key.len() > KV_KEY_MAX_BYTES || matches!(&*self.key, "" | "." | "..");
         let is_too_large = self.metadata.len() > KV_METADATA_MAX_BYTES || size > KV_VALUE_MAX_BYTES;
         if kind == StoreKind::Kv && (is_bad_key || is_too_large) {
@@ -72,36 +72,50 @@ impl Entry {
         Ok(())
     }
 
-    /// Retries while the gateway asks for it, so that an import survives a rate limit.
+    fn value_bytes(&self) -> u64 {
+        self.file_bytes + self.value.len() as u64
+    }
+
+    pub fn fits_into_batch(&self) -> bool {
+        self.value_bytes() <= OBJECT_INLINE_MAX_BYTES
+    }
+
+    /// What it counts for in the limit of a batch.
+    pub fn batch_bytes(&self) -> usize {
+        self.key.len() + self.metadata.len() + self.value_bytes() as usize
+    }
+
+    fn expires(&self) -> Option<u64> {
+        self.expiration.map(|seconds| seconds.saturating_mul(1000))
+    }
+
+    pub fn for_batch(&self) -> Result<NewObject> {
+        let read = |path| fs::read(path).map_err(CliError::file("cannot read", path));
+        let content = self.file.as_ref().map(read).transpose()?;
+        Ok(NewObject {
+            key: self.key.clone(),
+            value_base64: BASE64_STANDARD.encode(content.as_ref().unwrap_or(&self.value)),
+            metadata: self.metadata.clone(),
+            expires: self.expires(),
+        })
+    }
+
     pub async fn put(&self, client: &Client, store: &str) -> Result<()> {
-        let expires = self.expiration.map(|seconds| format!("{seconds}000"));
+        let expires = self.expires().map(|millis| millis.to_string());
         let mut query = vec![("store", store), ("key", &*self.key)];
         query.push(("metadata", &*self.metadata));
         query.extend(expires.as_deref().map(|millis| ("expires", millis)));
-        let is_large = self.file_bytes + self.value.len() as u64 > 64 << 10;
-        let mut attempts = 1..ATTEMPTS_MAX;
-        loop {
+        let request = || {
             let request = client.build_request(Method::PUT, VALUE_PATH, &query)?;
-            let request = if let Some(path) = &self.file {
-                let file = tokio::fs::File::open(path).await;
-                request.body(file.map_err(CliError::file("cannot read", path))?)
+            Ok(if let Some(path) = &self.file {
+                let file = fs::File::open(path).map_err(CliError::file("cannot read", path))?;
+                request.body(tokio::fs::File::from(file))
             } else {
                 request.body(self.value.clone())
-            };
-            let result = client.send(request.timeout(TRANSFER_TIMEOUT)).await;
-            let pause = match &result {
-                Err(CliError::Api(failure)) if failure.status == 429 => failure.retry_after,
-                Err(CliError::Api(failure)) => attempts.next().and(failure.retry_after),
-                // The gateway closes the connection when it rejects a large body.
-                Err(CliError::Unreachable { .. }) if is_large => attempts.next().and(Some(1)),
-                _ => None,
-            };
-            let Some(seconds) = pause.filter(|seconds| *seconds <= 60) else {
-                let position = format!("key {:?}", self.key);
-                return result.map(drop).map_err(|error| error.at(position));
-            };
-            tokio::time::sleep(Duration::from_secs(seconds.into())).await;
-        }
+            })
+        };
+        let sent = send_with_retries(client, request, !self.fits_into_batch()).await;
+        sent.map_err(|error| error.at(format!("key {:?}", self.key)))
     }
 }
 

@@ -6,7 +6,8 @@ use actix_web::dev::Payload;
 use futures::{StreamExt, TryStreamExt, stream};
 use orama_actors::storage::{ListObjects, PutObject, api_error};
 use orama_proto::ApiError;
-use orama_proto::api::kv_and_r2::{ObjectDeleted, StoreList};
+use orama_proto::api::kv_and_r2::{NewObjects, ObjectDeleted, ObjectsStored, StoreList};
+use orama_proto::limits::SQL_BODY_MAX_BYTES;
 use tokio::time::timeout;
 
 use super::parameters::storage::{
@@ -15,6 +16,7 @@ use super::parameters::storage::{
 use super::storage::caller;
 use super::{Api, HttpResult};
 use crate::gateway::download::Download;
+use crate::gateway::json_body::parse_json;
 use crate::gateway::multipart::STALL_TIMEOUT;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{body, respond};
@@ -112,6 +114,18 @@ impl Api {
             writer.write(bytes).await.map_err(api_error)?;
             writer.take_slot().await.map_err(api_error)?;
         }
+    }
+
+    pub(super) async fn put_objects(&self, mut call: Call) -> HttpResult {
+        let body = call.read(SQL_BODY_MAX_BYTES, "the request body").await?;
+        let NewObjects { objects } = parse_json("objects", &body)?;
+        let namespace = call.namespace()?;
+        let store = call.get(&STORE)?;
+        let stored = objects.len();
+        let storage = self.platform.storage();
+        let written = storage.put_objects(caller(&call, &namespace), &store, objects);
+        written.await.map_err(api_error)?;
+        respond::ok(&ObjectsStored { stored })
     }
 
     pub(super) async fn delete_object(&self, call: &Call) -> HttpResult {

@@ -1,6 +1,8 @@
 //! Routes for file storage, KV and R2.
 
-use orama_proto::api::kv_and_r2::{ObjectDeleted, ObjectInfo, ObjectPage, StoreList};
+use orama_proto::api::kv_and_r2::{
+    NewObjects, ObjectDeleted, ObjectInfo, ObjectPage, ObjectsStored, StoreList,
+};
 use orama_proto::api::storage::{
     FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
     Uploaded,
@@ -61,6 +63,11 @@ pub(super) const ROUTES: &[Route] = &[
         .with(&[&STORE, &KEY, &METADATA, &EXPIRES])
         .takes(content)
         .returns("Writes a KV value or an R2 object of up to 1 GiB.", &[(200, json::<ObjectInfo>)]),
+    on(POST, "/v1/objects/values", Owner, APPLICATION, LimitClass::Standard)
+        .calls("PutObjects", handler!(|api, call| api.put_objects(call).await))
+        .with(&[&STORE])
+        .takes(json::<NewObjects>)
+        .returns("Writes many small KV values or R2 objects, all or none.", &[(200, json::<ObjectsStored>)]),
     on(DELETE, "/v1/objects/value", Owner, Audit::Sampled("object.delete"), LimitClass::Standard)
         .calls("DeleteObject", handler!(|api, call| api.delete_object(&call).await))
         .with(&[&STORE, &KEY])
