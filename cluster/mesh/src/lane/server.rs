@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::{AsyncRead, AsyncWrite};
+use futures::future::{AbortHandle, Abortable};
+use futures::stream::FuturesUnordered;
+use futures::{AsyncRead, AsyncWrite, FutureExt, StreamExt};
 use orama_proto::NodeId;
 use orama_proto::frame::{Head, Outcome};
 use parking_lot::Mutex;
-use tokio::task::AbortHandle;
 use tokio::time::timeout_at;
 
 use super::Outbox;
@@ -22,6 +23,10 @@ use crate::{Declined, Incoming, Lane, Service};
 const REJECTION_HEADROOM: usize = 64;
 /// The upper limit for a caller's timeout. Each attempt of a forwarded long request may last a day.
 const DEADLINE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The most calls that share a task. A longer burst can use several threads.
+const BURST_CALLS_MAX: usize = 32;
+/// A longer request gets its own task, because decoding it would delay the others.
+const BURST_BODY_MAX_BYTES: usize = 16 << 10;
 
 type HandlerFuture = crate::BoxFuture<'static, Result<Bytes, Declined>>;
 
@@ -44,8 +49,7 @@ struct Running {
 struct Call {
     generation: u64,
     bytes: usize,
-    /// Set as soon as the task runs.
-    task: Option<AbortHandle>,
+    handler: AbortHandle,
 }
 
 /// The concurrency slot of a call, released with it.
@@ -53,14 +57,6 @@ struct CallSlot {
     server: Arc<Server>,
     id: u64,
     generation: u64,
-}
-
-impl Call {
-    fn abort(self) {
-        if let Some(task) = self.task {
-            task.abort();
-        }
-    }
 }
 
 impl Server {
@@ -96,7 +92,7 @@ impl Server {
         };
         self.decrease_handling_gauge(calls.len());
         for call in calls.into_values() {
-            call.abort();
+            call.handler.abort();
         }
         self.outbox.close();
     }
@@ -112,11 +108,12 @@ impl Server {
         self: &Arc<Self>,
         from: NodeId,
         stream: impl AsyncRead + Unpin,
-        dispatch: impl Fn(Service, Incoming) -> Option<HandlerFuture>,
+        dispatch: impl Fn(Service, Incoming) -> Option<HandlerFuture> + Sync,
         on_read: impl Fn(),
     ) -> Result<(), FrameError> {
         let metrics = self.metrics.lane(self.lane);
         let mut reader = FrameReader::new(stream, self.lane.frame_max());
+        let mut burst = Vec::new();
         loop {
             while let Some(frame) = reader.ready()? {
                 metrics.frames_in.inc();
@@ -132,13 +129,23 @@ impl Server {
                             deadline: Instant::now() + timeout,
                             body: frame.body,
                         };
-                        if !self.begin(id, service, incoming, &dispatch)? {
-                            // Backpressure: stop reading from a peer that does not read its responses.
-                            let outcome = Outcome::Busy;
-                            let head = Head::Response { id, outcome };
-                            if self.outbox.push(head, Bytes::new()).await.is_err() {
-                                return Err(FrameError::End);
+                        let joins_burst =
+                            self.lane == Lane::Calls && incoming.body.len() <= BURST_BODY_MAX_BYTES;
+                        match self.begin(id, service, incoming, &dispatch)? {
+                            Some(call) if joins_burst => burst.push(call),
+                            Some(call) => drop(tokio::spawn(call)),
+                            None => {
+                                spawn_together(&mut burst);
+                                // Backpressure: stop reading from a peer that does not read its responses.
+                                let outcome = Outcome::Busy;
+                                let head = Head::Response { id, outcome };
+                                if self.outbox.push(head, Bytes::new()).await.is_err() {
+                                    return Err(FrameError::End);
+                                }
                             }
+                        }
+                        if burst.len() == BURST_CALLS_MAX {
+                            spawn_together(&mut burst);
                         }
                     }
                     Head::Cancel { id } => self.cancel(id),
@@ -147,20 +154,21 @@ impl Server {
                     }
                 }
             }
+            spawn_together(&mut burst);
             let read = reader.fill().await?;
             metrics.bytes_in.inc_by(read as u64);
             on_read();
         }
     }
 
-    /// Starts a call. Returns false if it is rejected as busy.
+    /// Admits a call, and returns what handles it. `None` if it is rejected as busy.
     fn begin(
         self: &Arc<Self>,
         id: u64,
         service: u8,
         incoming: Incoming,
-        dispatch: impl Fn(Service, Incoming) -> Option<HandlerFuture>,
-    ) -> Result<bool, FrameError> {
+        dispatch: &(dyn Fn(Service, Incoming) -> Option<HandlerFuture> + Sync),
+    ) -> Result<Option<impl Future<Output = ()> + Send + use<>>, FrameError> {
         let bytes = incoming.body.len();
         let deadline = incoming.deadline;
         {
@@ -172,30 +180,30 @@ impl Server {
             let is_full = running.calls.len() >= slot_count(self.lane)
                 || (running.bytes > 0 && running.bytes + bytes > self.lane.bytes_max());
             if is_full || running.closed {
-                return Ok(false);
+                return Ok(None);
             }
         }
         let Some(service) = Service::from_wire(service) else {
-            return Ok(false);
+            return Ok(None);
         };
         let Some(work) = dispatch(service, incoming) else {
-            return Ok(false);
+            return Ok(None);
         };
         self.metrics.served(service);
+        let (handler, registration) = AbortHandle::new_pair();
         let generation = {
             let mut running = self.running.lock();
             if running.closed {
-                return Ok(false);
+                return Ok(None);
             }
             let generation = running.next_generation;
             running.next_generation += 1;
-            let task = None;
             running.calls.insert(
                 id,
                 Call {
                     generation,
                     bytes,
-                    task,
+                    handler,
                 },
             );
             running.bytes += bytes;
@@ -207,13 +215,8 @@ impl Server {
             id,
             generation,
         };
-        let task = tokio::spawn(slot.handle(deadline, work)).abort_handle();
-        match self.running.lock().calls.get_mut(&id) {
-            Some(call) => call.task = Some(task),
-            // Done already, or the link has ended.
-            None => task.abort(),
-        }
-        Ok(true)
+        let call = Abortable::new(slot.handle(deadline, work), registration);
+        Ok(Some(call.map(drop)))
     }
 
     fn cancel(&self, id: u64) {
@@ -222,8 +225,18 @@ impl Server {
             running.bytes -= call.bytes;
             drop(running);
             self.decrease_handling_gauge(1);
-            call.abort();
+            call.handler.abort();
         }
+    }
+}
+
+/// Runs calls that have arrived together in one task, so that they share a read index, and their responses a write. With
+/// a task for each, the runtime would run the writer after every one. A call that waits does not hold up the others.
+fn spawn_together(calls: &mut Vec<impl Future<Output = ()> + Send + 'static>) {
+    if calls.len() > 1 {
+        tokio::spawn(FuturesUnordered::from_iter(calls.drain(..)).collect::<()>());
+    } else if let Some(call) = calls.pop() {
+        tokio::spawn(call);
     }
 }
 

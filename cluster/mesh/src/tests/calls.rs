@@ -282,3 +282,37 @@ async fn a_cork_holds_only_the_calls_lane_and_a_held_call_is_not_sent() {
     let _forgotten = a.mesh.cork(b.id, Instant::now() + Duration::from_millis(2));
     assert_eq!(a.call(&b, Lane::Calls, body.clone()).await.unwrap(), body);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_that_arrive_together_share_a_task_but_end_and_are_cancelled_alone() {
+    let (a, b) = pair().await;
+    let gate = Gate::serve(&b.mesh);
+    let task_id = |_: Incoming| async { Ok(Bytes::from(tokio::task::id().to_string())) };
+    b.mesh.serve(Service::Data, Arc::new(Serve(task_id)));
+    let deadline = test_deadline();
+    let call = |service| {
+        let call = a
+            .mesh
+            .call(b.id, Lane::Calls, service, Bytes::new(), deadline);
+        Box::pin(call)
+    };
+    let cork = a.mesh.cork(b.id, deadline);
+    let services = [
+        Service::Invoke,
+        Service::Data,
+        Service::Invoke,
+        Service::Data,
+    ];
+    let mut calls = services.map(call);
+    for call in &mut calls {
+        assert!(futures::poll!(call).is_pending());
+    }
+    drop(cork);
+    let [cancelled, first, slow, second] = calls;
+    assert_eq!(first.await.unwrap(), second.await.unwrap());
+    assert_eq!([gate.next().await, gate.next().await], ["began"; 2]);
+    drop(cancelled);
+    assert_eq!(gate.next().await, "dropped");
+    gate.go.notify_one();
+    slow.await.unwrap();
+}
