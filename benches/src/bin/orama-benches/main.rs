@@ -4,6 +4,7 @@
 //! of `PAGE` and writes `benches/RESULTS.md`. Each module lists the environment variables for longer runs.
 //! `BENCHES_TIMEOUT_SECONDS` (1800) limits each benchmark.
 
+mod breadth;
 mod cache;
 mod cluster;
 mod cold_start;
@@ -48,6 +49,7 @@ type Benchmark = (
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
     ("plain_go", || Box::pin(plain_go::section())),
+    ("breadth", || Box::pin(breadth::section())),
     ("pages", || Box::pin(pages::section())),
     ("cold_start", || Box::pin(cold_start::section())),
     ("save", || Box::pin(save::section())),
