@@ -330,3 +330,31 @@ async fn a_failure_among_merged_rows_names_its_line_and_can_be_resumed() {
     let rows = orama.json(&["db", "query", query]).await;
     assert_eq!(rows["items"], json!([{"n": 1996}]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dump_waits_for_a_rate_limit_and_its_triggers_see_each_row() {
+    let node = Node::start().await;
+    let (_tenant, orama) = tenant(&node, "limited").await;
+    let mut dump = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n\
+        CREATE TABLE t(a INTEGER PRIMARY KEY AUTOINCREMENT);\nCREATE TABLE seen(n);\n"
+        .to_owned();
+    dump += &"INSERT INTO t VALUES(NULL);\n".repeat(11_000);
+    dump += "INSERT INTO seen VALUES(changes());\n\
+        CREATE TRIGGER note AFTER INSERT ON t BEGIN INSERT INTO seen SELECT seq FROM sqlite_sequence; END;\n";
+    dump += &"INSERT INTO t VALUES(NULL);\n".repeat(3);
+    std::fs::write(orama.home().join("a.sql"), dump + "COMMIT;\n").unwrap();
+    let limit = async |requests| {
+        let limits = Some(json!({"limits": {"requests": requests}}));
+        let path = "/v1/admin/namespaces/limited/limits";
+        node.admin(reqwest::Method::PATCH, path, limits)
+            .await
+            .expect(200);
+    };
+    limit("2/s").await;
+    let import = orama.run(&["db", "import", "a.sql"]).await.expect_code(0);
+    assert!(import.stdout.contains("3 transaction(s)"), "{import:?}");
+    limit("1000/s").await;
+    let query = "SELECT group_concat(n) AS seen FROM seen";
+    let rows = orama.json(&["db", "query", query]).await;
+    assert_eq!(rows["items"], json!([{"seen": "1,11000,11001,11002"}]));
+}

@@ -51,9 +51,9 @@ pub enum DbCommand {
     },
     /// Import an SQL script (FILE.sql), an SQLite database (FILE.db) or a CSV file (FILE.csv)
     ///
-    /// The whole file is validated before anything is sent. Statements are then sent in transactions of up to 100. If a
-    /// transaction fails or the command is interrupted, earlier transactions stay committed, and the error gives the
-    /// line and the statement number to resume from.
+    /// The whole file is checked for unsupported statements before anything is sent. It is then sent in short transactions.
+    /// If one fails, for a syntax error too, or the command is interrupted, earlier transactions stay committed, and the
+    /// error gives the line and the statement number to resume from.
     #[command(after_long_help = IMPORT_HELP)]
     Import(ImportArgs),
     /// Apply pending migrations from a directory

@@ -1,6 +1,6 @@
 //! `orama db import`: sends a file of SQL, or the contents of an SQLite file, in transactions.
 //!
-//! The whole file is validated before anything is sent. A failed transaction is rolled back and ends the import.
+//! The whole file is checked for unsupported statements before anything is sent. A failed transaction is rolled back and ends the import.
 //! Earlier transactions stay committed, and the error says where to resume. Nothing is committed twice.
 
 mod batch;
@@ -8,6 +8,7 @@ mod control;
 mod inserts;
 mod key_checks;
 mod operation;
+mod rate_limits;
 mod replace;
 mod script;
 mod search_indexes;
@@ -24,6 +25,7 @@ use tokio::sync::mpsc;
 pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
 use self::key_checks::KeyChecks;
 pub(super) use self::key_checks::check as check_foreign_keys;
+use self::rate_limits::within_rate_limits;
 pub(super) use self::script::{Script, TOO_LARGE, digested_form};
 use self::source::{FileSummary, OneTable, ReadError, Reading, Source};
 pub(super) use self::source::{Kind, SQL_FILE_MAX_BYTES};
@@ -140,8 +142,11 @@ pub(super) async fn run(
         KeyChecks::AsWritten(_) => None,
     };
     let mut import = Import::new(client, summary, &args);
-    if let Some(source) = import.send_all(app, &args.file, source, interrupt).await? {
-        import.send_all(app, &args.file, source, interrupt).await?;
+    let mut progress = Progress::begin(app, "statements", summary.statements);
+    let mut unsent = Some(source);
+    while let Some(source) = unsent {
+        let sent = import.send_all(app, &args.file, source, &mut progress, interrupt);
+        unsent = sent.await?;
     }
     for rebuild in &rebuilds {
         let failed = |error: CliError| {
@@ -150,7 +155,8 @@ pub(super) async fn run(
                 rebuild.sql
             ))
         };
-        exec(client, &Statement::plain(&rebuild.sql))
+        let statement = Statement::plain(&rebuild.sql);
+        within_rate_limits(|| exec(client, &statement))
             .await
             .map_err(failed)?;
     }
@@ -263,6 +269,7 @@ impl<'a> Import<'a> {
         app: &mut App,
         file: &Path,
         source: Source,
+        progress: &mut Progress,
         interrupt: &mut Interrupt,
     ) -> Result<Option<Source>> {
         let (sender, mut batches) = mpsc::channel(READ_AHEAD);
@@ -270,7 +277,6 @@ impl<'a> Import<'a> {
         let from = self.from;
         let merges = self.merges;
         let key_checks = self.key_checks;
-        let mut progress = Progress::begin(app, "statements", self.total);
         let reader_task = tokio::task::spawn_blocking(move || {
             let read = source.read(reading, from, merges, key_checks, &sender);
             (read, source)

@@ -10,6 +10,7 @@ use orama_sql::KeyPragma;
 
 use super::TRANSACTION;
 use super::inserts::Merged;
+use super::rate_limits::within_rate_limits;
 use crate::client::Client;
 use crate::db::STATEMENT_TIMEOUT;
 use crate::error::Result;
@@ -192,8 +193,7 @@ impl Batch {
 
     /// Runs the transaction on the tenant's database.
     pub(in crate::db) async fn send(self, client: &Client) -> Result<()> {
-        let request = client.bytes(&TRANSACTION, &[], self.into_body(), STATEMENT_TIMEOUT);
-        request.await.map(drop)
+        post(client, self.into_body()).await
     }
 
     /// Like [`Self::send`], and says what happens to the `AUTOINCREMENT` counters of dropped tables.
@@ -215,8 +215,7 @@ impl Batch {
         client: &Client,
         checks: SchemaChecks,
     ) -> Result<()> {
-        let request = client.bytes(&TRANSACTION, &[], self.body_with(checks), STATEMENT_TIMEOUT);
-        request.await.map(drop)
+        post(client, self.body_with(checks)).await
     }
 
     fn add(&mut self, json: &str, bytes: usize, position: StatementPosition) {
@@ -250,6 +249,11 @@ impl Batch {
         self.json.push_str("]}");
         self.json.into_bytes()
     }
+}
+
+async fn post(client: &Client, body: Vec<u8>) -> Result<()> {
+    let send = || client.bytes(&TRANSACTION, &[], body.clone(), STATEMENT_TIMEOUT);
+    within_rate_limits(send).await.map(drop)
 }
 
 /// A statement as JSON, and its [`size`].

@@ -99,36 +99,71 @@ pub(super) struct Merged {
 }
 
 impl Merged {
-    /// `start` is the result of [`InsertStart::length_in`].
-    pub(super) fn new(position: StatementPosition, op: SqlOp, start: Option<usize>) -> Self {
-        Self {
+    pub(super) fn statements(&self) -> usize {
+        self.last.number - self.first.number + 1
+    }
+
+    fn start(&self) -> Option<&str> {
+        self.start.map(|length| &self.op.sql[..length])
+    }
+
+    /// Takes the rows of an insert with the same start, or returns it if they do not fit.
+    fn append(&mut self, next: Self) -> Option<Self> {
+        let rows = &next.op.sql[next.start.unwrap_or(0)..];
+        let bytes = self.bytes + next.bytes - next.op.sql.len() + rows.len() + 1;
+        if self.statements() == ROWS_MAX || bytes > MERGED_MAX_BYTES {
+            return Some(next);
+        }
+        self.op.sql.extend([",", rows]);
+        self.op.args.extend(next.op.args);
+        self.last = next.last;
+        self.bytes = bytes;
+        None
+    }
+}
+
+/// Holds statements back until it knows whether they can be merged.
+#[derive(Default)]
+pub(super) struct Merger {
+    start: InsertStart,
+    earlier: Option<Merged>,
+    /// The last insert of a series stays alone, so that `changes()` in the next statement counts only its rows.
+    latest: Option<Merged>,
+}
+
+impl Merger {
+    /// Returns the statements that are complete.
+    pub(super) fn push(
+        &mut self,
+        position: StatementPosition,
+        op: SqlOp,
+        may_merge: bool,
+    ) -> [Option<Merged>; 2] {
+        let start = may_merge.then(|| self.start.length_in(&op.sql)).flatten();
+        let next = Merged {
             first: position,
             last: position,
             start: start.filter(|start| are_constant_rows(&op.sql[*start..])),
             bytes: size(&op),
             op,
-        }
-    }
-
-    pub(super) fn statements(&self) -> usize {
-        self.last.number - self.first.number + 1
-    }
-
-    /// Takes the rows of the next statement, or returns it.
-    pub(super) fn append(&mut self, next: Self) -> Option<Self> {
-        let Some(start) = self.start.filter(|_| next.start == self.start) else {
-            return Some(next);
         };
-        let bytes = self.bytes + next.bytes - start + 1;
-        let has_room = self.statements() < ROWS_MAX && bytes <= MERGED_MAX_BYTES;
-        if !has_room || self.op.sql[..start] != next.op.sql[..start] {
-            return Some(next);
-        }
-        self.op.sql.extend([",", &next.op.sql[start..]]);
-        self.op.args.extend(next.op.args);
-        self.last = next.last;
-        self.bytes = bytes;
-        None
+        let continues =
+            |latest: &mut Merged| next.start.is_some() && latest.start() == next.start();
+        let complete = match (self.latest.take_if(continues), &mut self.earlier) {
+            (Some(latest), Some(earlier)) => {
+                let rest = earlier.append(latest);
+                [rest.and_then(|rest| self.earlier.replace(rest)), None]
+            }
+            (Some(latest), None) => [self.earlier.replace(latest), None],
+            (None, _) => self.take(),
+        };
+        self.latest = Some(next);
+        complete
+    }
+
+    /// Returns the statements that it holds.
+    pub(super) fn take(&mut self) -> [Option<Merged>; 2] {
+        [self.earlier.take(), self.latest.take()]
     }
 }
 
@@ -140,8 +175,8 @@ mod tests {
     use super::*;
 
     fn merge(statements: &[impl AsRef<str>]) -> Vec<String> {
-        let mut start = InsertStart::default();
-        let mut merged = Vec::<Merged>::new();
+        let mut merger = Merger::default();
+        let mut merged = Vec::new();
         for (number, sql) in statements.iter().map(AsRef::as_ref).enumerate() {
             let op = SqlOp {
                 kind: OpKind::Exec,
@@ -149,20 +184,16 @@ mod tests {
                 args: Vec::new(),
             };
             let position = StatementPosition { number, line: None };
-            let next = Merged::new(position, op, start.length_in(sql));
-            let next = match merged.last_mut() {
-                Some(last) => last.append(next),
-                None => Some(next),
-            };
-            merged.extend(next);
+            merged.extend(merger.push(position, op, true));
         }
-        merged.into_iter().map(|it| it.op.sql).collect()
+        merged.extend(merger.take());
+        merged.into_iter().flatten().map(|it| it.op.sql).collect()
     }
 
     #[test]
     fn only_constant_rows_of_one_table_are_merged() {
         let row = "INSERT INTO t VALUES(-1.5e+3,NULL,X'00',replace('a''--)','\\n',char(10)),?)";
-        assert_eq!(merge(&[row, row]), [format!("{row},{}", &row[20..])]);
+        assert_eq!(merge(&[row; 3]), [&format!("{row},{}", &row[20..]), row]);
         for other in [
             "INSERT INTO u VALUES(1)",
             "INSERT INTO t VALUES(last_insert_rowid())",
@@ -175,15 +206,15 @@ mod tests {
             "INSERT INTO t VALUESX(1)",
             "INSERT INTO t SELECT 1 UNION VALUES(1)",
         ] {
-            assert_eq!(merge(&[row, other, row]), [row, other, row]);
+            assert_eq!(merge(&[row, other, other, row]), [row, other, other, row]);
         }
         for alone in [
             "INSERT INTO \"sqlite_sequence\" VALUES('t',1)",
             "INSERT INTO t DEFAULT VALUES",
         ] {
-            assert_eq!(merge(&[alone, alone]), [alone, alone]);
+            assert_eq!(merge(&[alone; 3]), [alone; 3]);
         }
-        assert_eq!(merge(&[row; ROWS_MAX + 1]).len(), 2);
+        assert_eq!(merge(&[row; ROWS_MAX + 2]).len(), 3);
     }
 
     proptest! {
@@ -191,8 +222,8 @@ mod tests {
         #[test]
         fn merging_stores_the_same_rows_and_hides_no_error(
             statements in prop::collection::vec(
-                r"INSERT INTO t VALUES ?(\((1|2\.0|-1e2|'1'|NULL|x'00')\)|\(([(),'1 -]|char){0,4}\)?)",
-                1..5,
+                r"INSERT INTO t VALUES ?(\((1|2\.0|-1e2|'1'|NULL|x'00'|changes\(\))\)|\(([(),'1 -]|char){0,4}\)?)",
+                1..8,
             ),
             declared in "|TEXT|REAL|INTEGER",
         ) {

@@ -7,6 +7,7 @@ use orama_proto::limits::SQL_OPS_MAX;
 use orama_sql::KeyPragma;
 
 use super::batch::{BATCH_MAX_BYTES, ForeignKeys};
+use super::rate_limits::within_rate_limits;
 use crate::App;
 use crate::client::Client;
 use crate::db::sql_tokens::leading_words;
@@ -106,7 +107,7 @@ pub(super) async fn violations(app: &mut App, client: &Client) -> Option<u64> {
         n: u64,
     }
     let statement = Statement::plain("SELECT count(*) AS n FROM pragma_foreign_key_check");
-    match select::<[Count; 1]>(client, &statement).await {
+    match within_rate_limits(|| select::<[Count; 1]>(client, &statement)).await {
         Ok([Count { n }]) => Some(n),
         Err(error) => {
             app.out

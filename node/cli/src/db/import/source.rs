@@ -12,13 +12,14 @@ use tokio::sync::mpsc;
 
 use super::batch::{Batch, ForeignKeys, StatementPosition, size};
 use super::control::{self, Control};
-use super::inserts::{InsertStart, Merged};
+use super::inserts::{InsertStart, Merged, Merger};
 use super::key_checks::{KeyChecks, Survey};
 use super::operation::{bounded_op, encode_checked, import_op};
 use super::shell_dump::{
     is_dump_with_virtual_tables, reset_dumped_counters, resets_counters, starts_with_words,
 };
 use crate::args::Times;
+use crate::db::sql_tokens::leading_words;
 use crate::db::{go_times, line_ends, markers};
 use crate::error::{CliError, Result};
 use crate::prompt::file_bytes;
@@ -32,6 +33,8 @@ const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 const DUMP_PREFIX: &str = "PRAGMA foreign_keys=OFF;";
 /// A statement of this size is within every limit, however it is encoded.
 const SMALL_MAX_BYTES: usize = 32 * KIB;
+/// Keeps a transaction of merged inserts short, because other writes wait for it.
+const BATCH_ROWS_MAX: usize = 5000;
 const DOWN_PART: &str =
     "it is a migration with a down part, which an import would run too: use `orama db migrate`";
 
@@ -251,7 +254,7 @@ impl Source {
         &self,
         reading: Reading,
         from: usize,
-        merges: bool,
+        mut merges: bool,
         key_checks: KeyChecks,
         sender: &mpsc::Sender<Batch>,
     ) -> Result<(), ReadError> {
@@ -265,15 +268,13 @@ impl Source {
                 .blocking_send(std::mem::replace(batch, Batch::new(keys)))
                 .map_err(|_| ReadError::Closed)
         };
-        let add = |batch: &mut Batch, keys, merged: Option<Merged>| {
-            let Some(merged) = merged else {
-                return Ok(());
-            };
+        let add = |batch: &mut Batch, keys, merged: Merged| {
             let (json, bytes) = encode_checked(merged.first, &merged.op)?;
             // In a dump, each index build gets its own transaction, where the step limit is higher. Hand-written
             // scripts are not split this way.
             let needs_own_transaction = self.is_dump() && builds_index(&merged.op.sql);
             if !batch.has_room_for(&json, bytes)
+                || batch.statements >= BATCH_ROWS_MAX
                 || (needs_own_transaction && !batch.positions.is_empty())
             {
                 flush(batch, keys)?;
@@ -285,25 +286,27 @@ impl Source {
                 Ok(())
             }
         };
-        let mut inserts = InsertStart::default();
-        let mut pending = None::<Merged>;
+        let add_all = |batch: &mut Batch, keys, complete: [Option<Merged>; 2]| {
+            let mut complete = complete.into_iter().flatten();
+            complete.try_for_each(|merged| add(batch, keys, merged))
+        };
+        let mut merger = Merger::default();
         self.each(reading, |part| match part {
-            FilePart::Statement(position, _) if position.number < from => Ok(()),
             FilePart::Statement(position, op) => {
+                // A trigger could tell the difference. Dumps create theirs after the rows.
+                merges &= op.sql.starts_with("INSERT")
+                    || leading_words(&op.sql, 2) != ["create", "trigger"];
+                if position.number < from {
+                    return Ok(());
+                }
                 // A merged statement would check its references only after its last row.
-                let may_merge = merges && keys.off;
-                let start = may_merge.then(|| inserts.length_in(&op.sql)).flatten();
-                let next = Merged::new(position, op, start);
-                let next = match &mut pending {
-                    Some(pending) => pending.append(next),
-                    None => Some(next),
-                };
-                add(&mut batch, keys, next.and_then(|it| pending.replace(it)))
+                let complete = merger.push(position, op, merges && keys.off);
+                add_all(&mut batch, keys, complete)
             }
             FilePart::Tuning(_) => Ok(()),
             FilePart::ForeignKeys(_) if key_checks == KeyChecks::AtEnd => Ok(()),
             FilePart::ForeignKeys(pragma) => {
-                add(&mut batch, keys, pending.take())?;
+                add_all(&mut batch, keys, merger.take())?;
                 keys.apply_pragma(pragma);
                 if batch.apply_pragma(pragma) {
                     Ok(())
@@ -312,7 +315,7 @@ impl Source {
                 }
             }
         })?;
-        add(&mut batch, keys, pending)?;
+        add_all(&mut batch, keys, merger.take())?;
         sender.blocking_send(batch).map_err(|_| ReadError::Closed)
     }
 
