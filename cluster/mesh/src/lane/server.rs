@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -215,7 +216,9 @@ impl Server {
             id,
             generation,
         };
-        let call = Abortable::new(slot.handle(deadline, work), registration);
+        // A panic must not end the other calls of its task.
+        let call = AssertUnwindSafe(slot.handle(deadline, work)).catch_unwind();
+        let call = Abortable::new(call, registration);
         Ok(Some(call.map(drop)))
     }
 

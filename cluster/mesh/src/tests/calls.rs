@@ -289,6 +289,11 @@ async fn calls_that_arrive_together_share_a_task_but_end_and_are_cancelled_alone
     let gate = Gate::serve(&b.mesh);
     let task_id = |_: Incoming| async { Ok(Bytes::from(tokio::task::id().to_string())) };
     b.mesh.serve(Service::Data, Arc::new(Serve(task_id)));
+    let panics = |incoming: Incoming| async move {
+        assert!(!incoming.body.is_empty(), "this handler has a bug");
+        Ok(incoming.body)
+    };
+    b.mesh.serve(Service::Live, Arc::new(Serve(panics)));
     let deadline = test_deadline();
     let call = |service| {
         let call = a
@@ -298,6 +303,7 @@ async fn calls_that_arrive_together_share_a_task_but_end_and_are_cancelled_alone
     };
     let cork = a.mesh.cork(b.id, deadline);
     let services = [
+        Service::Live,
         Service::Invoke,
         Service::Data,
         Service::Invoke,
@@ -308,7 +314,7 @@ async fn calls_that_arrive_together_share_a_task_but_end_and_are_cancelled_alone
         assert!(futures::poll!(call).is_pending());
     }
     drop(cork);
-    let [cancelled, first, slow, second] = calls;
+    let [_lost, cancelled, first, slow, second] = calls;
     assert_eq!(first.await.unwrap(), second.await.unwrap());
     assert_eq!([gate.next().await, gate.next().await], ["began"; 2]);
     drop(cancelled);
