@@ -38,10 +38,13 @@ impl Storage {
             let value = value.map_err(|_| invalid("the value is not base64"))?;
             let size = value.len() as u64;
             bytes += object.key.len() + object.metadata.len() + value.len();
-            if size > OBJECT_INLINE_MAX_BYTES || bytes > OBJECT_BATCH_MAX_BYTES {
+            if size > OBJECT_INLINE_MAX_BYTES {
                 return Err(invalid(&format!(
-                    "a value may have {OBJECT_INLINE_MAX_BYTES} bytes, and all keys, metadata and values \
-                     {OBJECT_BATCH_MAX_BYTES}"
+                    "the value has more than {OBJECT_INLINE_MAX_BYTES} bytes; write it with PUT /v1/objects/value"
+                )));
+            } else if bytes > OBJECT_BATCH_MAX_BYTES {
+                return Err(invalid(&format!(
+                    "the keys, metadata and values up to here have more than {OBJECT_BATCH_MAX_BYTES} bytes"
                 )));
             }
             let put = PutObject {
