@@ -56,7 +56,7 @@ type layout struct {
 
 type column struct {
 	name string
-	// key is the name as the rows write it.
+	// key is the text between the previous value and this one.
 	key string
 	// at is the index path of the column's struct field, or nil if there is no such field.
 	at []int
@@ -109,8 +109,11 @@ func (r *rowReader) row(target reflect.Value) (err error) {
 		target.Set(reflect.New(target.Type().Elem()))
 		target = target.Elem()
 	}
-	for i, ok := 0, r.enter('{'); ok && r.more(); i++ {
+	for i, ok := 0, r.enter('{'); ok; i++ {
 		column := r.column(target, i)
+		if column == nil {
+			break
+		}
 		switch {
 		case r.record && (column.at == nil || column.yieldsTo != "" && r.hasColumn(column.yieldsTo)):
 			r.raw()
@@ -165,16 +168,19 @@ func (r *jsonReader) blob() []byte {
 	return bytes
 }
 
-// column reads the name of column i, and returns where its values go.
+// column reads the name of column i, and returns where its values go. At the end of the row it returns nil.
 func (r *rowReader) column(target reflect.Value, i int) *column {
 	if i < len(r.columns) && strings.HasPrefix(view(r.data[r.at:]), r.columns[i].key) {
 		r.at += len(r.columns[i].key)
 		return &r.columns[i]
 	}
 	start := r.at
+	if !r.more() {
+		return nil
+	}
 	found := column{name: r.ownText()}
-	if r.broken {
-		return &column{}
+	if r.peek(); r.broken {
+		return nil
 	}
 	found.key = string(r.data[start:r.at])
 	if !r.record {
