@@ -45,11 +45,11 @@ async fn function_behaves_the_same_with_a_snapshot() {
     let start_info = settled(&tenant, "plain").await;
     assert!(!start_info.snapshot, "{start_info:?}");
     assert!(start_info.reason.unwrap().contains("snapshot: false"));
-    // The compiler's intermediate code was deleted. Only the module and the snapshot remain.
+    // The module, its snapshot, and the compiled functions for the next snapshot.
     let compiled = std::fs::read_dir(node.data_dir().join("compiled")).unwrap();
     let files = compiled.flat_map(|engine| std::fs::read_dir(engine.unwrap().path()).unwrap());
     let code = files.filter(|file| file.as_ref().unwrap().path().extension().unwrap() == "cwasm");
-    assert_eq!(code.count(), 2);
+    assert_eq!(code.count(), 3);
 
     let requests = [
         json!({"op": "json", "value": {"a": [1, 2.5, "ü"], "b": null}}),

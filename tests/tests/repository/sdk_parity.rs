@@ -20,6 +20,9 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("tables", "the base of Go's database/sql driver"),
     ("in_transaction", "the base of Go's database/sql driver"),
     ("forget_abandoned", "the base of Go's database/sql driver"),
+    ("next", "the base of Go's database/sql driver"),
+    ("value", "the base of Go's database/sql driver"),
+    ("assign", "the base of Go's database/sql driver"),
     ("parse_json", "`Json::parse` in Rust"),
     ("log", "a macro in Rust"),
     ("log_info", "`Log` in Go"),
@@ -180,7 +183,10 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
         "the `Response`",
     ),
     (&["code", "error", "is", "unwrap"], "`OramaError`"),
-    (&["tables"], "`raw()` of D1's statements"),
+    (
+        &["tables", "next", "value", "assign"],
+        "`raw()` of D1's statements",
+    ),
     (&["in_transaction", "forget_abandoned"], "`db.transaction`"),
     (&["into"], "results have their rows"),
     (
