@@ -16,12 +16,13 @@ const CONCURRENT_WRITES: usize = 8;
 const ATTEMPTS_MAX: u32 = 30;
 
 pub(super) async fn put_all(client: &Client, store: &str, entries: &[Entry]) -> Result<()> {
-    let put = async |batch: Vec<&Entry>| match batch[..] {
-        [entry] => entry.put(client, store).await,
-        _ => put_batch(client, store, &batch).await,
-    };
     stream::iter(batches(entries).into_iter().map(Ok))
-        .try_for_each_concurrent(CONCURRENT_WRITES, |batch| put(batch))
+        .try_for_each_concurrent(CONCURRENT_WRITES, |batch| async move {
+            match batch[..] {
+                [entry] => entry.put(client, store).await,
+                _ => put_batch(client, store, &batch).await,
+            }
+        })
         .await
 }
 
