@@ -44,6 +44,7 @@ pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, Parameters, SQL_STACK_BYTES, SessionUse, SqlLines,
     SqlSpan, SqlStatement, SqlTooLong, TransactionControl, builds_index, explain_limit_failure,
     first_word, is_comment, number_parameters, pragma_rejection, rewrite_limit, split_sql,
-    sql_statements, tokens_and_comments, turns_foreign_keys_off, unquoted, with_arguments,
+    sql_statements, target_table, tokens_and_comments, turns_foreign_keys_off, unquoted,
+    used_tables, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

@@ -412,4 +412,7 @@ pub struct RollbackRequest {
     /// Whether the copy may admit callers whom the current version rejects, for example by being public.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub widen_access: bool,
+    /// Returns 409, and changes nothing, unless this is the current version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_version: Option<u64>,
 }

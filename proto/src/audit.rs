@@ -105,6 +105,7 @@ impl AuditRecord {
         match response {
             MetaResponse::Unchanged | MetaResponse::Rejected(_) => Vec::new(),
             MetaResponse::Version(version) => vec![for_version((0, version))],
+            MetaResponse::Versions(all) if all.is_empty() => vec![self],
             MetaResponse::Versions(all) => all.iter().enumerate().map(for_version).collect(),
             MetaResponse::Done => vec![self],
         }

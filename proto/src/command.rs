@@ -199,7 +199,8 @@ pub enum MetaCommand {
         /// The expected latest version of each function; 0 means that the function must not exist. The command fails
         /// with `Conflict` on a mismatch.
         expected: Vec<(FunctionName, u64)>,
-        /// `DeployFunction`, `RollbackFunction` and `DeployFunctionWith`.
+        /// Commands that deploy, roll back or delete a function. Here a rollback keeps a function disabled, and deleting
+        /// the whole function fails during a canary.
         versions: Vec<MetaCommand>,
     },
     /// Adds a worker, or updates its record. Names of workers need not be unique.
@@ -301,11 +302,24 @@ impl MetaCommand {
         }
     }
 
+    /// The function that this command rolls back.
+    pub fn rolled_back(&self) -> Option<&FunctionName> {
+        match self {
+            Self::RollbackFunction { name, .. } => Some(name),
+            Self::DeployFunctionWith { deploy, .. } => deploy.rolled_back(),
+            _ => None,
+        }
+    }
+
     /// The release that every member and worker must run before the command is proposed.
     pub fn since(&self) -> Release {
         match self {
             Self::PublishTogether { versions, .. } => {
-                let releases = versions.iter().map(Self::since);
+                let releases = versions.iter().map(|command| match command {
+                    Self::DeleteFunction { .. } => Release::V0_4,
+                    _ if command.rolled_back().is_some() => Release::V0_4,
+                    _ => command.since(),
+                });
                 releases.max().unwrap_or(Release::OLDEST)
             }
             Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {

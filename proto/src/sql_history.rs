@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::Timestamp;
 
 /// How far back a database can be restored, and the changes that someone may want to undo.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DatabaseHistory {
     /// The earliest time that can be read or restored. Null if there is no history.
     pub since: Option<Timestamp>,

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use orama_cluster::{DataError, Export, HistoryError, SqlQuery};
-use orama_proto::api::database::HistoryResponse;
+use orama_cluster::{DataError, Export, HistoryError, SqlQuery, target_table};
+use orama_proto::api::database::{HistoryResponse, ListedChange};
 use orama_proto::sql::{DatabaseId, Rows, SqlError};
 use orama_proto::{ApiError, Namespace, Timestamp};
 
@@ -34,7 +34,16 @@ impl Admin {
         let expected = configured.min(age(database.created_at));
         let kept = history.since.map(age);
         let warning = kept.and_then(|kept| short_history_warning(kept, expected));
-        Ok(HistoryResponse { history, warning })
+        let changes = history.changes.into_iter().map(|change| ListedChange {
+            table: target_table(&change.statement),
+            change,
+        });
+        Ok(HistoryResponse {
+            since: history.since,
+            bytes: history.bytes,
+            changes: changes.collect(),
+            warning,
+        })
     }
 
     /// Runs a query on the database as of `at`. The inner error is the statement's.

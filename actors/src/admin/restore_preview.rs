@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use orama_cluster::SqlQuery;
+use orama_cluster::{SqlQuery, used_tables};
 use orama_proto::api::database::DatabaseRestorePreview;
 use orama_proto::sql::{ReadOptions, Rows, SqlError};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp, platform_sql};
@@ -16,26 +16,42 @@ use crate::errors::internal;
 
 const SCHEMA_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A row of the schema query. A table has one row per parent table whose deletes cascade to it.
+/// A row of the schema query: a table, a view or a trigger. A table has one row per parent table whose deletes cascade
+/// to it.
 #[derive(Deserialize)]
-struct Table {
+struct Entry {
+    kind: Kind,
+    /// For a trigger, the name of its table.
     name: String,
     parent: Option<String>,
+    /// Empty for an ordinary table.
+    sql: String,
+}
+
+#[derive(Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+enum Kind {
+    Table,
+    Virtual,
+    View,
+    Trigger,
 }
 
 fn schema_query() -> SqlQuery {
-    let sql = r#"SELECT lower(t.name) AS name, lower(k."table") AS parent FROM sqlite_schema AS t
-        LEFT JOIN pragma_foreign_key_list(t.name) AS k ON k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
-        WHERE t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB '_orama_*'
-        AND t.name <> ?1 AND NOT EXISTS (SELECT 1 FROM sqlite_schema AS v
-        WHERE v.type = 'table' AND v.sql LIKE 'CREATE VIRTUAL%' AND t.name IN
+    let sql = r#"SELECT iif(t.sql LIKE 'CREATE VIRTUAL%', 'virtual', t.type) AS kind, lower(t.tbl_name) AS name,
+        lower(k."table") AS parent, iif(t.rootpage, '', t.sql) AS sql FROM sqlite_schema AS t
+        LEFT JOIN pragma_foreign_key_list(t.tbl_name) AS k
+        ON t.type = 'table' AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
+        WHERE t.type <> 'index' AND t.tbl_name NOT GLOB 'sqlite_*' AND t.tbl_name NOT GLOB '_orama_*'
+        AND t.tbl_name <> ?1 AND NOT EXISTS (SELECT 1 FROM sqlite_schema AS v
+        WHERE v.type = 'table' AND v.sql LIKE 'CREATE VIRTUAL%' AND t.tbl_name IN
         (v.name || '_data', v.name || '_idx', v.name || '_content', v.name || '_docsize', v.name || '_config'))"#;
     platform_query(sql, params![platform_sql!(WALLET_SESSIONS_TABLE)])
 }
 
-fn tables(rows: Result<Rows, SqlError>) -> Result<Vec<Table>, ApiError> {
-    let tables = rows.and_then(|rows| read_rows(&rows));
-    tables.map_err(|error| api_error(&error))
+fn entries(rows: Result<Rows, SqlError>) -> Result<Vec<Entry>, ApiError> {
+    let entries = rows.and_then(|rows| read_rows(&rows));
+    entries.map_err(|error| api_error(&error))
 }
 
 impl Admin {
@@ -46,25 +62,24 @@ impl Admin {
         at: Timestamp,
         requested: &[String],
     ) -> Result<DatabaseRestorePreview, ApiError> {
-        let past_tables = tables(self.query_at(namespace, at, schema_query()).await?)?;
+        let past = entries(self.query_at(namespace, at, schema_query()).await?)?;
         let caller = SqlCaller::new(namespace, request_id);
         let read = ReadOptions::default();
         let deadline = Instant::now() + SCHEMA_TIMEOUT;
         let query = self.sql.query(caller, vec![schema_query()], read, deadline);
         let mut response = query.await.map_err(|error| api_error(&error))?;
-        let current_tables = tables(response.results.pop().ok_or_else(internal)?)?;
-        Ok(compare(&past_tables, &current_tables, requested))
+        let current = entries(response.results.pop().ok_or_else(internal)?)?;
+        Ok(compare(&past, &current, requested))
     }
 }
 
 fn compare(
-    past_tables: &[Table],
-    current_tables: &[Table],
+    past_schema: &[Entry],
+    current_schema: &[Entry],
     requested: &[String],
 ) -> DatabaseRestorePreview {
-    let names = |tables: &[Table]| tables.iter().map(|table| table.name.clone()).collect();
-    let past: BTreeSet<String> = names(past_tables);
-    let current: BTreeSet<String> = names(current_tables);
+    let past = table_names(past_schema);
+    let current = table_names(current_schema);
     let restored: BTreeSet<String> = match requested {
         [] => &past | &current,
         _ => requested
@@ -72,16 +87,65 @@ fn compare(
             .map(|name| name.to_ascii_lowercase())
             .collect(),
     };
-    let mut affected = restored.clone();
-    while let Some(child) = past_tables.iter().find(|table| {
-        let has_parent = |parent| affected.contains(parent);
-        !affected.contains(&table.name) && table.parent.as_ref().is_some_and(has_parent)
-    }) {
-        affected.insert(child.name.clone());
+    let children = past_schema
+        .iter()
+        .filter_map(|table| Some((table.parent.clone()?, table.name.clone())));
+    let mut links = Vec::from_iter(children);
+    let cascaded = reachable(&restored, &links);
+    for (index, table) in [past_schema, current_schema]
+        .into_iter()
+        .flat_map(indexed_tables)
+    {
+        links.extend([(index.clone(), table.clone()), (table, index)]);
     }
     DatabaseRestorePreview {
         dropped: (&(&current - &past) & &restored).into_iter().collect(),
-        cascaded: (&affected - &restored).into_iter().collect(),
+        cascaded,
+        related: reachable(&restored, &links),
         missing: (&(&past - &current) - &restored).into_iter().collect(),
     }
+}
+
+fn table_names(schema: &[Entry]) -> BTreeSet<String> {
+    let tables = schema
+        .iter()
+        .filter(|it| matches!(it.kind, Kind::Table | Kind::Virtual));
+    tables.map(|table| table.name.clone()).collect()
+}
+
+/// Pairs each full-text index with the tables that it takes its content from, or whose triggers maintain it.
+fn indexed_tables(schema: &[Entry]) -> Vec<(String, String)> {
+    let of_kind = |kind: Kind| schema.iter().filter(move |entry| entry.kind == kind);
+    let tables = table_names(schema);
+    let mut through_views = Vec::new();
+    for view in of_kind(Kind::View) {
+        through_views.extend(
+            used_tables(&view.sql)
+                .into_iter()
+                .map(|table| (view.name.clone(), table)),
+        );
+    }
+    let mut pairs = Vec::new();
+    for index in of_kind(Kind::Virtual) {
+        let mut sources = used_tables(&index.sql);
+        sources.extend(reachable(&sources, &through_views));
+        let triggers = of_kind(Kind::Trigger);
+        let writers = triggers.filter(|it| used_tables(&it.sql).contains(&index.name));
+        sources.extend(writers.map(|trigger| trigger.name.clone()));
+        let sources = sources.intersection(&tables);
+        pairs.extend(sources.map(|table| (index.name.clone(), table.clone())));
+    }
+    pairs
+}
+
+/// The other tables to which links lead from `start`.
+fn reachable(start: &BTreeSet<String>, links: &[(String, String)]) -> Vec<String> {
+    let mut found = start.clone();
+    while let Some((_, to)) = links
+        .iter()
+        .find(|(from, to)| found.contains(from) && !found.contains(to))
+    {
+        found.insert(to.clone());
+    }
+    (&found - start).into_iter().collect()
 }

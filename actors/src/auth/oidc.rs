@@ -54,11 +54,11 @@ impl Auth {
                 "name must have 1 to {NAME_MAX_BYTES} lower-case letters, digits and hyphens"
             )));
         }
-        check_length("issuer", &issuer.issuer)?;
-        check_length("audience", &issuer.audience)?;
+        check_text("issuer", &issuer.issuer)?;
+        check_text("audience", &issuer.audience)?;
         issuer.audience_claim.take_if(|claim| claim == "aud");
         if let Some(claim) = &issuer.audience_claim {
-            check_length("audience_claim", claim)?;
+            check_text("audience_claim", claim)?;
         }
         let address = match issuer.jwks_uri.take() {
             Some(address) => address,
@@ -69,7 +69,7 @@ impl Auth {
                 })?
             }
         };
-        check_length("jwks_uri", &address)?;
+        check_text("jwks_uri", &address)?;
         let keys = self.issuer_keys.fetch(namespace, &address).await;
         keys.map_err(|reason| {
             ApiError::validation(format!("the issuer's keys cannot be used: {reason}"))
@@ -221,8 +221,12 @@ fn issuer_of<'a>(
     Ok((issuer, issuer.jwks_uri.as_deref().unwrap_or_default()))
 }
 
-fn check_length(field: &str, text: &str) -> Result<(), ApiError> {
-    if (1..=TEXT_MAX_BYTES).contains(&text.len()) {
+fn check_text(field: &str, text: &str) -> Result<(), ApiError> {
+    if text.trim() != text {
+        Err(ApiError::validation(format!(
+            "{field} must not begin or end with white space"
+        )))
+    } else if (1..=TEXT_MAX_BYTES).contains(&text.len()) {
         Ok(())
     } else {
         Err(ApiError::validation(format!(

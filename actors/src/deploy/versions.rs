@@ -8,6 +8,7 @@ use orama_proto::function::{
     Canary, CanaryState, FunctionSpec, FunctionStatus, FunctionVersion, Origin,
 };
 use orama_proto::invocation::Principal;
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId};
 
 use super::prepare::Preparation;
@@ -17,7 +18,8 @@ use super::{Deployer, Published, Triggers};
 
 impl Deployer {
     /// Publishes a copy of a version as the next version, and restores its triggers. The trigger changes are `None`
-    /// if the version has no record of its triggers. Durable Object classes stay as they are.
+    /// if the version has no record of its triggers. Durable Object classes stay as they are, and a disabled function
+    /// stays disabled.
     pub async fn rollback(
         &self,
         request_id: &RequestId,
@@ -28,6 +30,7 @@ impl Deployer {
     ) -> Result<(Published, Option<TriggerChanges>), ApiError> {
         let to = request.version;
         self.meta.catch_up().await?;
+        self.check_current(namespace, name, request.if_version)?;
         let copy = MetaCommand::RollbackFunction {
             namespace: namespace.clone(),
             name: name.clone(),
@@ -81,14 +84,18 @@ impl Deployer {
         };
         let mut options = options.with_origin(&origin);
         // During an upgrade, nodes of 0.3.23 would otherwise open the older versions.
-        if stable.is_some_and(|stable| stable.spec.options.private_versions) {
+        if stable
+            .as_ref()
+            .is_some_and(|stable| stable.spec.options.private_versions)
+        {
             options = options.with_private_versions();
         }
-        let command = MetaCommand::DeployFunctionWith {
+        let deploy = MetaCommand::DeployFunctionWith {
             deploy: Box::new(copy),
             options: options.text().to_owned(),
             triggers,
         };
+        let command = self.guarded(namespace, name, request.if_version, deploy);
         let published = self
             .publish_prepared(
                 request_id,
@@ -99,6 +106,46 @@ impl Deployer {
             )
             .await?;
         Ok((published.into_single()?, changes))
+    }
+
+    /// Makes a rollback or a delete depend on the function's state at the moment when it is applied. Nodes of 0.3.23
+    /// cannot do that, so during an upgrade only [`Self::check_current`] protects an enabled function.
+    fn guarded(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        if_version: Option<u64>,
+        command: MetaCommand,
+    ) -> MetaCommand {
+        let would_enable =
+            command.rolled_back().is_some() && self.meta.resolve(namespace, name, None).is_none();
+        if !would_enable && !self.cluster.topology().all_nodes_support(Release::V0_4) {
+            return command;
+        }
+        MetaCommand::PublishTogether {
+            namespace: namespace.clone(),
+            expected: Vec::from_iter(if_version.map(|version| (name.clone(), version))),
+            versions: vec![command],
+        }
+    }
+
+    /// Fails unless `expected` is the current version. Its error comes before those that the newer version causes.
+    fn check_current(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        expected: Option<u64>,
+    ) -> Result<(), ApiError> {
+        match (expected, self.meta.function(namespace, name, None)) {
+            (Some(expected), Some(current)) if current.version != expected => {
+                let message = format!(
+                    "the current version of {name} is now {}, not {expected}; nothing was changed",
+                    current.version
+                );
+                Err(ApiError::new(ErrorCode::Conflict, message))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Gives a running canary a new state.
@@ -209,10 +256,12 @@ impl Deployer {
         namespace: &Namespace,
         name: &FunctionName,
         version: Option<u64>,
+        if_version: Option<u64>,
     ) -> Result<(), ApiError> {
-        if version.is_some() {
+        if version.is_some() || if_version.is_some() {
             self.meta.catch_up().await?;
         }
+        self.check_current(namespace, name, if_version)?;
         if let Some((current, next)) = self.succession(namespace, name, version) {
             let remedy = format!(
                 "it would take over. Delete it first, or run `orama function rollback {name} {} --widen-access`",
@@ -234,6 +283,10 @@ impl Deployer {
             namespace: namespace.clone(),
             name: name.clone(),
             version,
+        };
+        let command = match if_version {
+            Some(_) => self.guarded(namespace, name, if_version, command),
+            None => command,
         };
         self.meta.change(request_id, command).await?;
         self.events.workflows().function_deleted(namespace);

@@ -20,6 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use orama_cluster::Cluster;
+use orama_proto::api::events::QueueList;
+use orama_proto::{ApiError, FunctionName, Namespace};
 use prometheus::Registry;
 
 use crate::admission::quotas::Quotas;
@@ -133,6 +135,21 @@ impl Events {
     /// Queued events and dead letters.
     pub fn queue(&self) -> &Queue {
         &self.0.queue
+    }
+
+    /// The functions that have queued events or dead letters.
+    pub async fn queues(&self, namespace: &Namespace) -> Result<QueueList, ApiError> {
+        let mut list = self.0.queue.list(namespace).await?;
+        let open = if list.queues.iter().any(|queue| queue.waiting > 0) {
+            self.0.dispatcher.open_breakers(namespace).await
+        } else {
+            Some(Vec::new())
+        };
+        for queue in &mut list.queues {
+            let is_this = |function: &FunctionName| function.as_str() == queue.function;
+            queue.breaker_open = open.as_ref().map(|open| open.iter().any(is_this));
+        }
+        Ok(list)
     }
 
     /// Publishing of messages.

@@ -15,6 +15,7 @@ pub fn api_error(error: StorageError) -> ApiError {
         StorageError::NotFound(_) | StorageError::VersionGone | StorageError::UploadGone => {
             ApiError::not_found(text)
         }
+        StorageError::OtherName(_) => ApiError::new(ErrorCode::Conflict, text),
         StorageError::TooLarge => ApiError::new(ErrorCode::PayloadTooLarge, text),
         StorageError::Quota { .. } | StorageError::Churn(_) => {
             ApiError::new(ErrorCode::StorageQuotaExceeded, text)

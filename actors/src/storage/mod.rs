@@ -71,6 +71,9 @@ pub enum StorageError {
     /// The namespace has no such file.
     #[error("File not found: {0:?}")]
     NotFound(String),
+    /// The contents are stored under a name that the upload must not replace.
+    #[error("the same contents are already stored as {0:?}, and a file has only one name")]
+    OtherName(String),
     /// The file is too long.
     #[error("a file has at most {FILE_MAX_BYTES} bytes")]
     TooLarge,
@@ -215,6 +218,7 @@ impl Storage {
             },
             slot: None,
             is_restore: inner.cluster.meta().is_restoring(caller.namespace.as_str()),
+            keeps_name: false,
         };
         upload.check(announced.unwrap_or(0))?;
         Ok(upload)
@@ -292,6 +296,7 @@ pub struct Upload {
     room: Room,
     slot: Option<Permit>,
     is_restore: bool,
+    keeps_name: bool,
 }
 
 impl Upload {
@@ -307,6 +312,11 @@ impl Upload {
         } else {
             Ok(())
         }
+    }
+
+    /// Whether [`Self::finish`] fails instead of renaming a file that has the same contents.
+    pub fn keep_name(&mut self, keeps_name: bool) {
+        self.keeps_name = keeps_name;
     }
 
     /// Appends bytes to the file.
@@ -337,7 +347,7 @@ impl Upload {
         if self.is_restore {
             inner.change(caller, vec![record.restore_op()]).await?;
         } else {
-            inner.record(caller, &record).await?;
+            inner.record(caller, &record, self.keeps_name).await?;
         }
         inner.metrics.uploaded.inc_by(bytes);
         Ok(record)

@@ -25,13 +25,15 @@ const SHARED: u64 = i64::MAX as u64 - 1;
 const SHARED_UNDER_NAMES: u64 = SHARED + 1;
 
 /// The insert itself checks the quota, so that concurrent uploads cannot exceed it together. ?8 is [`SHARED`], or NULL.
+/// With ?9, it renames only a file that has expired.
 const PUT: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \
     SELECT ?1, ?2, ?3, ?4, ?5, ?6 \
     WHERE EXISTS (SELECT 1 FROM _orama_files WHERE cid = ?1) \
     OR (SELECT bytes FROM _orama_files_total) + ?3 <= ?7 \
     ON CONFLICT (cid) DO UPDATE SET name = excluded.name, holders = excluded.holders, \
     ends = CASE WHEN ends IS NULL OR ends >= ?8 OR excluded.ends IS NULL \
-    THEN max(ifnull(ends, 0), ?8 + (name <> excluded.name)) ELSE excluded.ends END";
+    THEN max(ifnull(ends, 0), ?8 + (name <> excluded.name)) ELSE excluded.ends END \
+    WHERE NOT ?9 OR name = excluded.name OR ends <= ?4";
 /// A restored database already has the file's name and dates.
 const RESTORE: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \
     VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT (cid) DO UPDATE SET holders = excluded.holders";
@@ -78,11 +80,14 @@ impl FileRecord {
 
     /// The statement that records the file, unless all files would then exceed `limit`.
     pub(super) fn insert_op(&self, limit: u64) -> SqlOp {
-        self.put_op(limit, None)
+        self.put_op(limit, None, false)
     }
 
-    fn put_op(&self, limit: u64, shared: Option<u64>) -> SqlOp {
-        platform_op(PUT, [self.columns(), params![limit, shared]].concat())
+    fn put_op(&self, limit: u64, shared: Option<u64>, keeps_name: bool) -> SqlOp {
+        platform_op(
+            PUT,
+            [self.columns(), params![limit, shared, keeps_name]].concat(),
+        )
     }
 
     /// The statement that records the file during a restore.
@@ -204,14 +209,19 @@ impl Inner {
         &self,
         caller: SqlCaller<'_>,
         record: &FileRecord,
+        keeps_name: bool,
     ) -> Result<(), StorageError> {
         let limit = self.quota(caller.namespace);
-        let put = record.put_op(limit, self.shared_mark());
+        let put = record.put_op(limit, self.shared_mark(), keeps_name);
         let results = self.change(caller, vec![put]).await?;
-        match results.first().map_or(0, |op| op.rows_affected) {
-            0 => Err(StorageError::Quota { limit }),
-            _ => Ok(()),
+        if results.first().is_some_and(|op| op.rows_affected > 0) {
+            return Ok(());
         }
+        Err(match self.find(caller, &record.cid).await {
+            Ok((stored, _)) if keeps_name => StorageError::OtherName(stored.name),
+            Ok(_) | Err(StorageError::NotFound(_)) => StorageError::Quota { limit },
+            Err(error) => error,
+        })
     }
 }
 

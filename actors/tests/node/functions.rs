@@ -82,6 +82,7 @@ fn function_can_be_rolled_back_disabled_deleted_and_redeployed() {
                 &RollbackRequest {
                     version: 1,
                     widen_access: false,
+                    if_version: None,
                 },
                 &owner,
             )
@@ -104,7 +105,7 @@ fn function_can_be_rolled_back_disabled_deleted_and_redeployed() {
         let delete = || {
             node.platform
                 .deployer()
-                .delete_function(&id, &shop, &echo, None)
+                .delete_function(&id, &shop, &echo, None, None)
         };
         delete().await.unwrap();
         assert_eq!(delete().await.unwrap_err().code.status(), 404);
@@ -265,7 +266,7 @@ fn old_unreferenced_module_is_deleted() {
         let name = function("gone");
         node.platform
             .deployer()
-            .delete_function(&id, &shop, &name, None)
+            .delete_function(&id, &shop, &name, None, None)
             .await
             .unwrap();
         let blobs = node.dir.blobs();

@@ -134,10 +134,12 @@ pub enum Service {
     MachineCode = 25,
     /// Commands for the WebSocket clients of an end user.
     UserSockets = 26,
+    /// The open circuit breakers of a namespace's functions.
+    Breakers = 27,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 26] = [
+    pub(super) const ALL: [Self; 27] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -164,6 +166,7 @@ impl Service {
         Self::MasterKeys,
         Self::MachineCode,
         Self::UserSockets,
+        Self::Breakers,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -198,6 +201,7 @@ impl Service {
             Self::MasterKeys => "master_keys",
             Self::MachineCode => "machine_code",
             Self::UserSockets => "user_sockets",
+            Self::Breakers => "breakers",
         }
     }
 }

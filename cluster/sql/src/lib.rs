@@ -31,6 +31,7 @@ mod restore;
 mod rows;
 mod scrub;
 mod session_use;
+mod statement_tables;
 mod statements;
 mod tokens;
 mod workflow_tables;
@@ -62,6 +63,7 @@ pub use restore::{
 };
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
+pub use statement_tables::{target_table, used_tables};
 pub use tokens::{is_comment, tokens_and_comments, unquoted};
 pub use workflow_tables::concerns_queue;
 pub use write_limit::{explain_limit_failure, rewrite_limit};

@@ -211,7 +211,8 @@ fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
     decode(record).is_some_and(|record| {
         let lines = record.wasm_logs.iter().map(|line| &line.message);
         let mut texts = lines.chain([&record.error_message]);
-        let contains_text = |text: &String| texts.any(|it| it.contains(text));
+        let contains_text =
+            |text: &String| record.request_id.as_str() == text || texts.any(|it| it.contains(text));
         let is_selected = |status| http.statuses.iter().any(|range| range.contains(&status));
         let has_status =
             statuses.contains(&record.status) || record.response_status().is_some_and(is_selected);

@@ -47,18 +47,10 @@ pub(super) fn request_record(
             add_canary(&mut record, &update.options);
             (&update.namespace, update.name.to_string())
         }
-        // The resource is filled in later, from the function names in the response.
-        C::PublishTogether {
-            namespace,
-            versions,
-            ..
-        } => {
-            for version in versions {
-                if let C::DeployFunctionWith { options, .. } = version {
-                    add_canary(&mut record, options);
-                }
-            }
-            (namespace, String::new())
+        // Each new version in the response gets a copy of the record, with its own name.
+        C::PublishTogether { versions, .. } => {
+            let add = |record, command| request_record(catalog, command, record);
+            return versions.iter().try_fold(record, add);
         }
         C::RestoreVersion { version, .. } => (&version.namespace, version.name.to_string()),
         C::DeployFunction {

@@ -68,12 +68,7 @@ impl Applier<'_> {
         let old_changes_len = self.changes.len();
         let mut versions = Vec::with_capacity(commands.len());
         for command in commands {
-            let applier = Applier {
-                catalog: self.catalog,
-                at: self.at,
-                changes: self.changes,
-            };
-            match applier.run(command) {
+            match self.run_together(namespace, command) {
                 Ok(MetaResponse::Version(version)) => versions.push(*version),
                 Ok(_) => {}
                 Err(error) => {
@@ -86,6 +81,36 @@ impl Applier<'_> {
             }
         }
         Ok(MetaResponse::Versions(versions))
+    }
+
+    /// Runs one command of [`Self::publish_together`].
+    fn run_together(&mut self, namespace: &Namespace, command: MetaCommand) -> Outcome {
+        let functions = &self.catalog.namespace_mut(namespace)?.functions;
+        if let MetaCommand::DeleteFunction {
+            name,
+            version: None,
+            ..
+        } = &command
+            && let Some(function) = functions.get(name)
+        {
+            function.check_no_canary()?;
+        }
+        let replaced = command
+            .rolled_back()
+            .and_then(|name| functions.get(name)?.latest().cloned());
+        let applier = Applier {
+            catalog: self.catalog,
+            at: self.at,
+            changes: self.changes,
+        };
+        let mut response = applier.run(command)?;
+        if let MetaResponse::Version(copy) = &mut response
+            && let Some(replaced) = replaced.filter(|it| it.status != FunctionStatus::Active)
+        {
+            self.set_status(namespace, &copy.name, replaced.status)?;
+            copy.status = replaced.status;
+        }
+        Ok(response)
     }
 
     /// Deploys, rolls back or deletes a function. `options` apply to the new version, if the command creates one.

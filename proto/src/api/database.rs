@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::Timestamp;
 use crate::sql::StatementStats;
-use crate::sql_history::DatabaseHistory;
+use crate::sql_history::HistoryChange;
 
 /// A row: its columns by name.
 type Row = BTreeMap<String, Value>;
@@ -240,7 +240,8 @@ pub struct Done {
 pub struct Committed {
     /// Always `ok`.
     pub status: String,
-    /// With `return_results`: the result of each `exec`, and the rows of each `query`.
+    /// With `return_results`: the result of each `exec`, and the rows of each `query`. An `exec` with `rows` also has
+    /// the names of their `columns`, in order.
     pub results: Option<Vec<Value>>,
 }
 
@@ -267,11 +268,27 @@ pub struct RolledBack {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "DatabaseHistory")]
 pub struct HistoryResponse {
-    #[serde(flatten)]
-    pub history: DatabaseHistory,
+    /// The earliest time that can be read or restored. Null if there is no history.
+    pub since: Option<Timestamp>,
+    /// The disk space of the history on one replica.
+    pub bytes: u64,
+    /// Large changes, schema changes and restores, newest first.
+    pub changes: Vec<ListedChange>,
     /// Present if the history is much shorter than the nodes are configured to keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+}
+
+/// A statement in a database's history.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "HistoryChange")]
+pub struct ListedChange {
+    #[serde(flatten)]
+    pub change: HistoryChange,
+    /// The table that the statement writes, alters or drops, with A to Z in lower case. Absent for other statements, and
+    /// if `statement` lacks the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
 }
 
 /// The body of `POST /v1/rqlite/history/query`.
@@ -303,6 +320,10 @@ pub struct DatabaseRestorePreview {
     pub dropped: Vec<String>,
     /// Tables outside the restore, whose rows an `ON DELETE` action of a restored table may have deleted or changed.
     pub cascaded: Vec<String>,
+    /// Tables outside the restore that belong with it: those in `cascaded`, and the full-text indexes of all these
+    /// with the tables that they index.
+    #[serde(default)]
+    pub related: Vec<String>,
     /// Tables outside the restore that were dropped or renamed since.
     pub missing: Vec<String>,
 }

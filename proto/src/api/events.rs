@@ -185,6 +185,9 @@ pub struct QueueInfo {
     pub oldest_at: Option<Timestamp>,
     /// The number of dead letters.
     pub dead_letters: u64,
+    /// Whether the circuit breaker holds its events back. Absent if the node that delivers them did not respond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub breaker_open: Option<bool>,
     /// The number of older dead letters that were deleted because the function exceeded its space for them.
     pub dropped: u64,
 }
@@ -205,6 +208,9 @@ pub struct DeadLetterChoice {
     /// Only dead letters whose error contains this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Returns 409, and changes nothing, unless exactly this many dead letters match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_count: Option<u64>,
 }
 
 impl DeadLetterChoice {
@@ -230,8 +236,20 @@ pub struct DeadLetterList {
     /// The total number of the function's dead letters, ignoring the filter. Absent if they have not been counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u64>,
+    /// With `?count=1`: the dead letters of all pages that match the filter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub matching: Option<MatchingDeadLetters>,
     /// The number of older dead letters that were deleted because the function exceeded its space for them.
     pub dropped: u64,
+}
+
+/// The dead letters that match a filter. To retry or discard exactly these, add `until` and `if_count` to that filter.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct MatchingDeadLetters {
+    /// Their number.
+    pub count: u64,
+    /// A time just after the last of them failed.
+    pub until: Timestamp,
 }
 
 /// An event that a function failed to handle.

@@ -72,7 +72,8 @@ pub struct WorkflowStep {
     pub name: String,
     /// `do`, `transaction`, `sleep` or `wait`.
     pub kind: String,
-    /// `running`, `done`, `failed`, `waiting` for its time, its signal or a retry, or `interrupted` without a result.
+    /// `running`, `done`, `failed`, `waiting` for its time, its signal or a retry, `interrupted` without a result, or
+    /// `cancelled` with its run.
     pub status: String,
     /// The number of recorded attempts.
     pub attempts: u32,

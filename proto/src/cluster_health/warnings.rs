@@ -130,7 +130,7 @@ fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
         ),
         Cause::Unreachable(name) => (
             "Start the node again, or check its network. Only if it will not come back, remove it.",
-            orama(&format!("cluster leave {name} --force")),
+            orama(&format!("cluster leave {name}")),
         ),
         Cause::Lost => (
             "The nodes' logs say why. Restore the namespace from a backup.",

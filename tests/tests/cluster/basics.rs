@@ -179,7 +179,7 @@ async fn logs_and_stats_are_merged_and_name_unreachable_nodes() {
     loop {
         let warnings = admin("/v1/admin/warnings").await.expect(200);
         let has_leaders = !warnings.text().contains("orama node recover");
-        if warnings.text().contains("orama cluster leave n3 --force") {
+        if warnings.text().contains("orama cluster leave n3") {
             assert!(has_leaders, "{warnings:?}");
             break;
         }

@@ -1,6 +1,7 @@
 //! Delivers the queued events of the databases that this node leads, and records their results.
 
 mod batches;
+mod breakers;
 mod concurrency;
 mod leadership;
 mod ordering;
@@ -103,6 +104,7 @@ impl Dispatcher {
     }
 
     pub(super) fn start(self: &Arc<Self>) -> tokio::task::AbortHandle {
+        self.serve_breakers();
         let weak = Arc::downgrade(self);
         self.cluster.data().on_own_write(move |database| {
             if let Some(dispatcher) = weak.upgrade() {

@@ -124,6 +124,9 @@ impl Dispatcher {
             scan.limit_dead_letters(backlog).await;
             scan.expire(backlog).await?;
         }
+        let functions = due.functions.iter().map(|backlog| &backlog.function);
+        let failing = functions.filter(|function| throttles.is_failing(function));
+        *server.failing.lock() = failing.cloned().collect();
         let usages = due.functions.iter().flat_map(|it| usages(it, max_bytes));
         let usages = Vec::from_iter(usages);
         if !usages.is_empty() {

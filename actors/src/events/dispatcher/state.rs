@@ -28,6 +28,8 @@ pub(super) struct DatabaseServer {
     timers: AtomicU64,
     /// Whether it has had ordered events, so that its reads must be linearizable.
     pub(super) has_ordered: AtomicBool,
+    /// The functions whose events were held at the last read, because they keep failing.
+    pub(super) failing: Mutex<Vec<FunctionName>>,
     /// The series of the metric of usage.
     usages: Mutex<Vec<Usage>>,
 }

@@ -1,10 +1,10 @@
 //! Lists, retries and discards dead letters.
 
-use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList};
+use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList, MatchingDeadLetters};
 use orama_proto::invocation::Trigger;
 use orama_proto::limits::EVENTS_WAITING_MAX;
 use orama_proto::sql::{SqlError, SqlValue};
-use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -48,6 +48,11 @@ const NEXT_BATCH: &str = select_letters!(
     "id > ?6 AND id <= ?7 ORDER BY id LIMIT ?8"
 );
 
+const COUNT: &str = select_letters!(
+    "count(*) AS count, ifnull(max(failed_at) + 1, 0) AS until",
+    "kind IS NOT ?6"
+);
+
 /// The dead letters in `?1`, which has pairs of a row's id and its event.
 macro_rules! letters_by_id {
     ($before:expr, $columns:literal, $after:literal) => {
@@ -71,6 +76,8 @@ pub struct DeadLetterPage {
     pub limit: u64,
     /// Whether to include the function's input.
     pub with_input: bool,
+    /// Whether to count the selected dead letters of all pages.
+    pub with_count: bool,
 }
 
 #[derive(Deserialize)]
@@ -176,12 +183,40 @@ impl Queue {
             .rows::<Counts>(namespace, sql, params![function])
             .await
             .map_err(|error| database::api_error(&error))?;
+        let mut matching = None;
+        if page.with_count {
+            matching = Some(self.matching(namespace, function, filter, None).await?);
+        }
         Ok(DeadLetterList {
+            matching,
             count: dead_letters.len(),
             next: last.filter(|_| is_truncated || rows.len() as u64 == page.limit),
             total: counts.first().map(|counts| counts.dead),
             dropped: counts.first().map_or(0, |counts| counts.dropped),
             dead_letters,
+        })
+    }
+
+    /// Counts the selected dead letters, other than those of the kind `except`.
+    async fn matching(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        filter: &DeadLetterChoice,
+        except: Option<Trigger>,
+    ) -> Result<MatchingDeadLetters, ApiError> {
+        #[derive(Deserialize)]
+        struct Row {
+            count: u64,
+            until: u64,
+        }
+        let mut args = filter_args(function, filter);
+        args.extend(params![except.map(Trigger::as_str)]);
+        let row: Option<Row> = self.api_rows(namespace, COUNT, args).await?.pop();
+        let row = row.ok_or_else(errors::internal)?;
+        Ok(MatchingDeadLetters {
+            count: row.count,
+            until: Timestamp(row.until),
         })
     }
 
@@ -199,7 +234,7 @@ impl Queue {
         let page = DeadLetterPage {
             limit: 1,
             with_input: true,
-            after: None,
+            ..DeadLetterPage::default()
         };
         let query = self.dead_letters(namespace, function, &filter, &page);
         let letter = query.await?.dead_letters.pop();
@@ -210,8 +245,8 @@ impl Queue {
     /// in the meantime are left alone.
     ///
     /// # Errors
-    /// `NOT_FOUND` if a dead letter was selected by id and does not exist; `RATE_LIMITED` if the queue is full. The
-    /// message says how many were moved before the error.
+    /// `NOT_FOUND` if a dead letter was selected by id and does not exist; `CONFLICT` if `if_count` does not hold;
+    /// `RATE_LIMITED` if the queue is full. The message says how many were moved before the error.
     async fn move_dead_letters(
         &self,
         namespace: &Namespace,
@@ -219,6 +254,18 @@ impl Queue {
         filter: &DeadLetterChoice,
         action: Move,
     ) -> Result<u64, ApiError> {
+        if let Some(expected) = filter.if_count {
+            let count = self
+                .matching(namespace, function, filter, None)
+                .await?
+                .count;
+            if count != expected {
+                let message = format!(
+                    "the number of matching dead letters is now {count}, not {expected}; nothing was changed"
+                );
+                return Err(ApiError::new(ErrorCode::Conflict, message));
+            }
+        }
         let mut moved = 0;
         let done = self.move_in_batches(namespace, function, filter, action, &mut moved);
         if let Err(error) = done.await {
@@ -300,13 +347,24 @@ impl Queue {
     /// Queues the selected dead letters of a function again, and returns their count.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `RATE_LIMITED`.
+    /// `NOT_FOUND`, `RATE_LIMITED`; `CONFLICT` if the function is deleted.
     pub async fn retry_dead_letters(
         &self,
         namespace: &Namespace,
         function: &FunctionName,
         choice: &DeadLetterChoice,
     ) -> Result<u64, ApiError> {
+        self.meta.catch_up().await?;
+        // The events of a deleted function are dropped, except messages of named queues, which go to the new consumer.
+        if self.meta.versions(namespace, function).is_none() {
+            let others = self.matching(namespace, function, choice, Some(Trigger::Queue));
+            if others.await?.count > 0 {
+                let message = format!(
+                    "function {function} is deleted, so its dead letters stay; deploy it again before you retry them"
+                );
+                return Err(ApiError::new(ErrorCode::Conflict, message));
+            }
+        }
         self.move_dead_letters(namespace, function, choice, Move::Retry)
             .await
     }

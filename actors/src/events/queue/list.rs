@@ -26,7 +26,10 @@ struct Row {
 
 impl Queue {
     /// The functions that have queued events or dead letters.
-    pub async fn list(&self, namespace: &Namespace) -> Result<QueueList, ApiError> {
+    pub(in crate::events) async fn list(
+        &self,
+        namespace: &Namespace,
+    ) -> Result<QueueList, ApiError> {
         let args = params![LISTED_MAX + 1];
         let rows: Vec<Row> = self.api_rows(namespace, LIST, args).await?;
         let truncated = rows.len() > LISTED_MAX;
@@ -42,6 +45,7 @@ impl Queue {
             waiting_bytes: row.waiting_bytes,
             oldest_at: row.oldest.map(Timestamp),
             dead_letters: row.dead,
+            breaker_open: None,
             dropped: row.dropped,
         });
         Ok(QueueList {

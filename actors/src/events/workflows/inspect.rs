@@ -137,8 +137,8 @@ impl Workflows {
         };
         // Steps are read separately because a single query has a higher row limit than a batch.
         let sql = concat!(
-            "SELECT name, kind, attempts, CASE WHEN status <> 'waiting' OR due NOT NULL THEN status WHEN ?2 \
-             THEN 'running' ELSE 'interrupted' END AS status, iif(is_shown, error, substr(error, 1, 100)) AS error, \
+            "SELECT name, kind, attempts, CASE WHEN status <> 'waiting' THEN status WHEN ?4 THEN 'cancelled' \
+             WHEN due NOT NULL THEN status WHEN ?2 THEN 'running' ELSE 'interrupted' END AS status, iif(is_shown, error, substr(error, 1, 100)) AS error, \
              iif(is_shown AND status = 'done', output, NULL) AS output_json, ",
             rfc3339!("started_at"),
             " AS started_at, ",
@@ -150,7 +150,8 @@ impl Workflows {
              JOIN _orama_steps AS s USING (id) ORDER BY s.started_at, id"
         );
         let is_running = run.fields.status == RunStatus::Running;
-        let args = params![id, is_running, STEP_RESULTS_MAX_BYTES];
+        let is_cancelled = run.fields.status == RunStatus::Cancelled;
+        let args = params![id, is_running, STEP_RESULTS_MAX_BYTES, is_cancelled];
         let steps = self
             .queue
             .rows::<Row<WorkflowStep>>(namespace, sql, args)

@@ -237,6 +237,11 @@ impl Model {
                 let before = self.clone();
                 let count = versions.len();
                 for command in versions {
+                    let replaced = command.rolled_back().and_then(|name| {
+                        let versions = self.versions_of(&namespace, name).into_iter();
+                        let newest = versions.max_by_key(|v| v.version)?;
+                        Some((name.clone(), newest.status))
+                    });
                     let single = MetaEnvelope {
                         command,
                         ..envelope.clone()
@@ -245,6 +250,11 @@ impl Model {
                     if !matches!(kind, Kind::Version(_)) {
                         *self = before;
                         return kind;
+                    }
+                    if let Some((name, status)) = replaced
+                        && status != FunctionStatus::Active
+                    {
+                        self.set_status(&namespace, &name, status, at);
                     }
                 }
                 Kind::Versions(count)

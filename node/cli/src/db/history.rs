@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use orama_proto::Timestamp;
 use orama_proto::api::database::{
-    DatabaseRestorePreview, DatabaseRestoreRequest, DatabaseRestored, HistoryResponse,
+    DatabaseRestorePreview, DatabaseRestoreRequest, DatabaseRestored, HistoryResponse, ListedChange,
 };
 use orama_proto::sql_history::ChangeKind;
 use serde::Serialize;
@@ -28,9 +28,8 @@ pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result
     let response = client.get(&["rqlite", "history"], &[]).await?;
     let orama = app.orama();
     let out = &mut app.out;
-    out.response(&response, |out, body: HistoryResponse| {
-        let HistoryResponse { history, warning } = body;
-        if let Some(warning) = warning {
+    out.response(&response, |out, history: HistoryResponse| {
+        if let Some(warning) = history.warning {
             out.warn(warning);
         }
         let Some(since) = history.since else {
@@ -39,7 +38,7 @@ pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result
             );
         };
         let mut table = Table::new(&["TIME", "CHANGE", "ROWS", "STATEMENT"]);
-        for change in history.changes.iter().take(limit) {
+        for ListedChange { change, .. } in history.changes.iter().take(limit) {
             let (kind, rows) = match change.kind {
                 ChangeKind::Rows => ("rows", change.rows_affected.to_string()),
                 ChangeKind::Schema => ("schema", String::new()),
@@ -170,7 +169,7 @@ async fn preview(
     }
     if !preview.cascaded.is_empty() && !ignores_cascades {
         let flags: String = preview
-            .cascaded
+            .related
             .iter()
             .map(|table| table_flag(table))
             .collect();

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList, DeadLettersMoved};
+use orama_proto::api::events::{
+    DeadLetter, DeadLetterChoice, DeadLetterList, DeadLettersMoved, MatchingDeadLetters,
+};
 
 use super::super::App;
 use super::super::args::{DeadLetterFilterArgs, DeadLettersCommand};
-use super::super::client::Response;
-use super::super::error::Result;
+use super::super::client::{Client, Response};
+use super::super::error::{CliError, Result};
 use super::super::output::{printable, short_time};
 use super::super::prompt::confirm;
 use super::super::table::Table;
@@ -75,18 +77,18 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<()> {
         } => {
             let function = parse_name(&function)?;
             let client = app.client()?;
-            let choice = DeadLetterChoice::from(chosen);
-            let is_filtered = choice != DeadLetterChoice::default();
-            let question = match &event {
-                Some(event) => format!("Discard event {event}?"),
-                None if is_filtered => {
-                    format!("Discard these dead letters of function {function}?")
-                }
-                None => format!("Discard all dead letters of function {function}?"),
-            };
-            confirm(app, force, &question).await?;
+            let mut choice = DeadLetterChoice::from(chosen);
             let mut path = vec!["functions", function.as_str(), "dead-letters"];
-            let response = if is_filtered {
+            if let Some(event) = &event {
+                confirm(app, force, &format!("Discard event {event}?")).await?;
+            } else if !force {
+                let MatchingDeadLetters { count, until } = count(&client, &path, &choice).await?;
+                let question = format!("Discard {count} dead letter(s) of function {function}?");
+                confirm(app, force, &question).await?;
+                choice.until = Some(until);
+                choice.if_count = Some(count);
+            }
+            let response = if choice != DeadLetterChoice::default() {
                 path.push("discard-chosen");
                 client.post_within(&path, &choice, MOVE_TIMEOUT).await?
             } else {
@@ -101,12 +103,33 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<()> {
 impl From<DeadLetterFilterArgs> for DeadLetterChoice {
     fn from(chosen: DeadLetterFilterArgs) -> Self {
         Self {
-            event_id: None,
             since: chosen.since,
             until: chosen.until,
             error: chosen.error,
+            ..Self::default()
         }
     }
+}
+
+fn filter_query(choice: &DeadLetterChoice) -> Vec<(&'static str, String)> {
+    let mut query = Vec::new();
+    query.extend(choice.since.map(|at| ("since", at.to_string())));
+    query.extend(choice.until.map(|at| ("until", at.to_string())));
+    query.extend(choice.error.clone().map(|text| ("error", text)));
+    query
+}
+
+async fn count(
+    client: &Client,
+    path: &[&str],
+    choice: &DeadLetterChoice,
+) -> Result<MatchingDeadLetters> {
+    let filter = filter_query(choice);
+    let mut query = vec![("count", "1"), ("limit", "1")];
+    query.extend(filter.iter().map(|(name, value)| (*name, value.as_str())));
+    let list: DeadLetterList = client.get(path, &query).await?.parse()?;
+    list.matching
+        .ok_or_else(|| CliError::Failed("the node did not count the dead letters".into()))
 }
 
 /// Prints the newest page, or all pages in turn. Only one page is in memory at a time.
@@ -120,10 +143,7 @@ async fn list(
     let function = parse_name(function)?;
     let client = app.client()?;
     let path = ["functions", function.as_str(), "dead-letters"];
-    let mut query = Vec::new();
-    query.extend(choice.since.map(|at| ("since", at.to_string())));
-    query.extend(choice.until.map(|at| ("until", at.to_string())));
-    query.extend(choice.error.map(|text| ("error", text)));
+    let mut query = filter_query(&choice);
     query.extend(input.then(|| ("input", "1".to_owned())));
     let mut after = None;
     loop {

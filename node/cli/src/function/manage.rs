@@ -114,10 +114,13 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
         ));
     }
     let client = app.client()?;
-    let effect = match name.split_once('@') {
-        Some((function, version)) => effect_of_deleting(&client, function, version).await?,
-        None => None,
+    let (function, version) = name.split_once('@').unwrap_or((name.as_str(), ""));
+    let (versions, has_canary) = if version.is_empty() && force {
+        Default::default()
+    } else {
+        existing(&client, function).await?
     };
+    let effect = effect_of_deleting(&versions, version);
     let question = match (&effect, name.contains('@')) {
         (Some(effect), _) => {
             format!("{name} is the live version. Delete it, so that {effect}?")
@@ -128,8 +131,15 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     };
     warn_of_runs(app, &client, &name).await;
     confirm(app, force, &question).await?;
-    let deleted = client.delete(&["functions", &name]).await;
-    let (function, _) = name.split_once('@').unwrap_or((name.as_str(), ""));
+    // The answer to the question does not cover a deploy that came after it. A canary excludes other deploys.
+    let current = versions
+        .last()
+        .filter(|_| !force && !has_canary)
+        .map(|it| it.version.to_string());
+    let query = Vec::from_iter(current.as_deref().map(|version| ("if_version", version)));
+    let deleted = client
+        .delete_with_query(&["functions", &name], &query)
+        .await;
     let response = advice::on_conflict(&client, &[function], deleted).await?;
     if app.out.json() {
         // Scripts expect one JSON value, so only the last response is printed.
@@ -184,20 +194,12 @@ async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
 }
 
 /// Describes the effect of deleting the live version; `None` for any other version.
-async fn effect_of_deleting(
-    client: &Client,
-    function: &str,
-    version: &str,
-) -> Result<Option<String>> {
-    let mut versions = existing(client, function).await?.0.into_iter().rev();
-    let newest = versions.next();
-    if newest.is_none_or(|newest| newest.version.to_string() != version) {
-        return Ok(None);
-    }
-    Ok(Some(match versions.next() {
+fn effect_of_deleting(versions: &[FunctionInfo], version: &str) -> Option<String> {
+    let (newest, older) = versions.split_last()?;
+    (newest.version.to_string() == version).then(|| match older.last() {
         Some(next) => format!("version {} is live", next.version),
         None => "no version is left".to_owned(),
-    }))
+    })
 }
 
 /// The released versions that are not deleted, the newest last, and whether a canary is running.
@@ -235,10 +237,12 @@ pub async fn rollback(
 ) -> Result<()> {
     let name = parse_name(name)?;
     let client = app.client()?;
+    let mut if_version = None;
     let version = match to {
         Some(version) => version,
         None => {
             let (versions, has_canary) = existing(&client, name.as_str()).await?;
+            if_version = versions.last().map(|it| it.version);
             // During a canary any target will do, because the node rejects the rollback and says why.
             let stable = versions.last().filter(|_| has_canary).map(|it| it.version);
             previous(&versions).or(stable).ok_or_else(|| {
@@ -252,6 +256,7 @@ pub async fn rollback(
     let body = RollbackRequest {
         version,
         widen_access,
+        if_version,
     };
     let rolled_back = client.post(&path, &body).await;
     let response = advice::on_conflict(&client, &[name.as_str()], rolled_back).await?;
@@ -263,6 +268,12 @@ pub async fn rollback(
         "Rolled back: version {} of {name} is a copy of version {version}",
         deployed.function.version
     ))?;
+    if deployed.function.status != FunctionStatus::Active {
+        let orama = app.orama();
+        app.out.line(format!(
+            "  It stays disabled until `{orama} function enable {name}`"
+        ))?;
+    }
     let TriggerChanges { back, gone, stay } = triggers.unwrap_or_default();
     for (change, sources) in [("again", back), ("no longer", gone), ("as before", stay)] {
         if !sources.is_empty() {

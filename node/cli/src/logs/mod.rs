@@ -82,7 +82,7 @@ pub struct RangeArgs {
 pub struct SearchArgs {
     #[command(flatten)]
     range: RangeArgs,
-    /// Only invocations with this text in a log line or in the error
+    /// Only invocations with this text in a log line or in the error, or with this request ID
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     text: Option<String>,
     /// Only invocations with one of these comma-separated statuses: success, error, timeout, failed (error or

@@ -341,7 +341,7 @@ async fn each_rollback_goes_further_back() {
         )
         .await;
         assert!(
-            rollback.requests[1].ends_with(&format!(r#"{{"version":{target}}}"#)),
+            rollback.requests[1].contains(&format!(r#"{{"version":{target},"#)),
             "{:?}",
             rollback.requests
         );
@@ -360,7 +360,7 @@ async fn rollback_and_delete_report_the_new_live_version() {
         "{}",
         rollback.out
     );
-    assert!(rollback.requests[1].contains(r#"{"version":2}"#));
+    assert!(rollback.requests[1].contains(r#"{"version":2,"if_version":4}"#));
     let deleted = r#"{"message":"Function deleted successfully"}"#;
     for (version, is_reported) in [("f@4", true), ("f@1", false)] {
         let no_runs = (200, r#"{"runs":[]}"#);

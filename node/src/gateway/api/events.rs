@@ -16,7 +16,7 @@ use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName, Scope, Topic};
 
 use super::functions::not_found;
-use super::parameters::events::{AFTER, ERROR, INPUT, LIMIT, SINCE, UNTIL};
+use super::parameters::events::{AFTER, COUNT, ERROR, INPUT, LIMIT, SINCE, UNTIL};
 use super::{Api, HttpResult};
 use crate::gateway::json_body::parse_json;
 use crate::gateway::path::FunctionRef;
@@ -159,8 +159,7 @@ impl Api {
 
     pub(super) async fn queues(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
-        let queue = self.platform.events().queue();
-        respond::ok(&queue.list(&call.namespace()?).await?)
+        respond::ok(&self.platform.events().queues(&call.namespace()?).await?)
     }
 
     pub(super) async fn dead_letters(&self, call: &Call) -> HttpResult {
@@ -281,15 +280,16 @@ fn decode_message(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> 
 /// Parses the filter and the page of a request that lists dead letters.
 fn dead_letters_query(call: &Call) -> Result<(DeadLetterChoice, DeadLetterPage), ApiError> {
     let filter = DeadLetterChoice {
-        event_id: None,
         since: call.get(&SINCE)?,
         until: call.get(&UNTIL)?,
         error: call.get(&ERROR)?,
+        ..DeadLetterChoice::default()
     };
     let page = DeadLetterPage {
         after: call.get(&AFTER)?,
         limit: call.get(&LIMIT)? as u64,
         with_input: call.get(&INPUT)?,
+        with_count: call.get(&COUNT)?,
     };
     Ok((filter, page))
 }

@@ -161,9 +161,16 @@ impl Api {
 
     pub(super) async fn delete_function(&self, call: &Call) -> HttpResult {
         let FunctionRef { name, version } = FunctionRef::parse(call.capture(0))?;
+        let if_version = call.get(&IF_VERSION)?;
         self.platform
             .deployer()
-            .delete_function(&call.request_id, &call.namespace()?, &name, version)
+            .delete_function(
+                &call.request_id,
+                &call.namespace()?,
+                &name,
+                version,
+                if_version,
+            )
             .await?;
         super::admin::message("Function deleted successfully")
     }
@@ -226,6 +233,7 @@ impl Api {
             Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => RollbackRequest {
                 version,
                 widen_access: false,
+                if_version: None,
             },
             _ => parse_json("rollback", &body)?,
         };

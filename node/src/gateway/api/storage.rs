@@ -22,7 +22,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::parameters::USED;
 use super::parameters::backup::SNAPSHOT_AGE;
-use super::parameters::storage::{FILE_AFTER, FILE_LIMIT, FILE_PREFIX};
+use super::parameters::storage::{FILE_AFTER, FILE_LIMIT, FILE_NAME, FILE_PREFIX, KEEP_NAME};
 use super::{Api, HttpResult};
 use crate::gateway::body;
 use crate::gateway::download::{self, Download};
@@ -92,8 +92,7 @@ impl Api {
         let Some((upload, name)) = file else {
             return Err(ApiError::validation("the form has no part 'file'"));
         };
-        let stored = upload.finish(caller, &name, pin).await;
-        stored.map_err(storage::api_error)
+        finish(call, upload, name, pin).await
     }
 
     async fn upload_json(&self, call: &mut Call) -> Result<FileRecord, ApiError> {
@@ -109,11 +108,10 @@ impl Api {
         let store = async {
             let mut upload = storage.begin(caller, Some(data.len() as u64)).await?;
             upload.write(data.into()).await?;
-            upload
-                .finish(caller, &request.name, request.pin.unwrap_or(true))
-                .await
+            Ok(upload)
         };
-        store.await.map_err(storage::api_error)
+        let upload = store.await.map_err(storage::api_error)?;
+        finish(call, upload, request.name, request.pin.unwrap_or(true)).await
     }
 
     /// Returns a file. A backup does not count as a use of the file, and verifies it with SHA-256.
@@ -257,6 +255,20 @@ impl Api {
             size: record.bytes,
         }
     }
+}
+
+/// Stores an upload, with the options in the request's query.
+async fn finish(
+    call: &Call,
+    mut upload: Upload,
+    name: String,
+    pin: bool,
+) -> Result<FileRecord, ApiError> {
+    let namespace = call.namespace()?;
+    let name = call.get(&FILE_NAME)?.unwrap_or(name);
+    upload.keep_name(call.get(&KEEP_NAME)?);
+    let stored = upload.finish(caller(call, &namespace), &name, pin).await;
+    stored.map_err(storage::api_error)
 }
 
 pub(super) fn caller<'a>(call: &'a Call, namespace: &'a orama_proto::Namespace) -> SqlCaller<'a> {

@@ -27,7 +27,8 @@ async fn preview_names_dropped_and_cascaded_tables() {
     ];
     write(&shop, &later).await;
     let preview = post(&shop, "/v1/rqlite/history/preview", &json!({"at": at})).await;
-    let expected = json!({"dropped": ["memos", "search"], "cascaded": [], "missing": []});
+    let expected =
+        json!({"dropped": ["memos", "search"], "cascaded": [], "related": [], "missing": []});
     assert_eq!(preview.expect(200).json(), expected);
 
     let restore = async |table, flags: &[&str]| {

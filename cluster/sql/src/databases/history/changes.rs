@@ -19,6 +19,9 @@ const INSERTED_ROWS_MIN: u64 = 100;
 /// Eviction removes the change with the fewest rows. A schema or whole-table change counts as at least this many.
 const SWEEPING_ROWS: u64 = 1000;
 
+/// A statement that begins with this is listed however few rows it changes. The console marks its edits.
+const MARK: &str = "/* history */";
+
 /// Oldest first.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Changes(Vec<ListedChange>);
@@ -152,5 +155,6 @@ fn classify(sql: &str, rows: Option<u64>) -> Option<(ChangeKind, bool)> {
     } else {
         2
     };
-    (sweeping || rows >= Some(min_rows)).then_some((ChangeKind::Rows, sweeping))
+    (sweeping || rows >= Some(min_rows) || sql.starts_with(MARK))
+        .then_some((ChangeKind::Rows, sweeping))
 }

@@ -121,6 +121,10 @@ pub(super) fn committed(op_results: Vec<OpDone>, return_results: bool) -> HttpRe
             },
             OpKind::Exec => {
                 body.extend_from_slice(effect(&op).as_bytes());
+                if let Some(rows) = &op.rows {
+                    body.extend_from_slice(b",\"columns\":");
+                    body.extend_from_slice(json(&rows.columns)?.as_bytes());
+                }
                 push_rows(&mut body, op.rows);
                 body.push(b'}');
             }

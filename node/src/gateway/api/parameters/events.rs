@@ -22,6 +22,11 @@ pub(crate) const ERROR: Query<Text> = query(
     "Only dead letters whose error contains this text.",
 );
 pub(crate) const INPUT: Query<Flag> = query("input", Flag, "`1` includes the function's input.");
+pub(crate) const COUNT: Query<Flag> = query(
+    "count",
+    Flag,
+    "`1` also counts the matching dead letters of all pages.",
+);
 pub(crate) const LIMIT: Query<PageSize> = query(
     "limit",
     PageSize {
@@ -31,4 +36,5 @@ pub(crate) const LIMIT: Query<PageSize> = query(
     "The maximum number of dead letters.",
 );
 pub(crate) const AFTER: Query<Integer> = query("after", Integer, NEXT_PAGE);
-pub(crate) const DEAD_LETTERS: Parameters = &[&SINCE, &UNTIL, &ERROR, &INPUT, &LIMIT, &AFTER];
+pub(crate) const DEAD_LETTERS: Parameters =
+    &[&SINCE, &UNTIL, &ERROR, &INPUT, &COUNT, &LIMIT, &AFTER];

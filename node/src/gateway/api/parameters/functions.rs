@@ -27,7 +27,7 @@ pub(crate) const SIZES: Query<Flag> = query(
 pub(crate) const IF_VERSION: Query<Integer> = query(
     "if_version",
     Integer,
-    "Deploys only if this is the latest version (`0`: only if the function does not exist). Otherwise returns 409.",
+    "Returns 409, and changes nothing, unless this is the current version (`0`: unless the function does not exist).",
 );
 pub(crate) const PURGE: Query<Flag> = query(
     "purge",

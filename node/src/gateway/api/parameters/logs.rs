@@ -59,7 +59,7 @@ pub(crate) const VERSION: Query<Integer> =
 pub(crate) const TEXT: Query<Parsed<String>> = query(
     "text",
     Parsed(search_text),
-    "Only invocations with this text in a log line or in the error.",
+    "Only invocations with this text in a log line or in the error, or with this request ID.",
 );
 pub(crate) const METHOD: Query<Text> = query(
     "method",

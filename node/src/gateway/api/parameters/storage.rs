@@ -8,6 +8,16 @@ use super::USED;
 use crate::gateway::routes::value_types::{Flag, Integer, Label, PageSize, Parsed, Required, Text};
 use crate::gateway::routes::{Parameters, Query, query};
 
+pub(crate) const FILE_NAME: Query<Text> = query(
+    "name",
+    Text,
+    "The file's name, instead of that in the body. A form cannot send slashes or quotes.",
+);
+pub(crate) const KEEP_NAME: Query<Flag> = query(
+    "keep_name",
+    Flag,
+    "`1` returns 409 if the same contents are stored under another name, instead of renaming that file.",
+);
 pub(crate) const FILE_PREFIX: Query<Text> = query(
     "prefix",
     Text,

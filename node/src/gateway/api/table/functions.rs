@@ -44,7 +44,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Returns a function, or with `NAME@N` one version of it.", &[(200, json::<FunctionInfo>)]),
     on(DELETE, "/v1/functions/{function}", Owner, Audit::Change("function.delete"), LimitClass::Management)
         .calls("DeleteFunction", handler!(|api, call| api.delete_function(&call).await))
-        .with(&[&PURGE])
+        .with(&[&IF_VERSION, &PURGE])
         .returns("Deletes a function, or with `NAME@N` one version of it.", &[(200, json::<Message>)]),
     on(GET, "/v1/functions/{function}/module", READ, Audit::Read, LimitClass::Standard)
         .calls("GetModule", handler!(|api, call| api.get_module(&call).await))

@@ -10,14 +10,15 @@ use orama_proto::api::storage::{
 
 use super::*;
 use parameters::storage::{
-    CURSOR, DELIMITER, EXPIRES, FILE_LIST, KEY, KEY_LIMIT, KEY_PREFIX, METADATA, PUBLIC_FILE,
-    STORE, USAGE,
+    CURSOR, DELIMITER, EXPIRES, FILE_LIST, FILE_NAME, KEEP_NAME, KEY, KEY_LIMIT, KEY_PREFIX,
+    METADATA, PUBLIC_FILE, STORE, USAGE,
 };
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/storage/upload", Owner, APPLICATION, LimitClass::Standard)
         .calls("Upload", handler!(|api, call| api.upload(call).await))
+        .with(&[&FILE_NAME, &KEEP_NAME])
         .takes(form::<UploadForm>)
         .returns("Uploads a file. After the response, the file is readable through any node.", &[(200, json::<Uploaded>)]),
     on(GET, "/v1/storage/get/{cid}", READ, Audit::Read, LimitClass::Standard)
