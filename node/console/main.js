@@ -14,7 +14,7 @@ const HEARTBEAT_MILLIS = 10_000;
 const TOKENS = { operator: "an operator's token with full access", observer: "an operator's token" };
 const imported = new Set();
 let visit = new AbortController();
-let shownPath = "";
+let lastShown = "";
 
 /** @param {string} href @param {boolean} [replace] */
 function navigate(href, replace) {
@@ -54,11 +54,12 @@ async function render(signInReason) {
   app.ariaBusy = null;
   const title = main.querySelector("h1");
   document.title = `${title?.textContent ?? route?.title} · Orama`;
-  if (shownPath && shownPath !== path) {
+  const shown = `${path} ${title?.textContent}`;
+  if (lastShown && lastShown !== shown) {
     scrollTo(0, 0);
     title?.focus();
-  }
-  shownPath = path;
+  } else if (lastShown && document.activeElement === document.body) title?.focus({ preventScroll: true });
+  lastShown = shown;
 }
 
 /** @param {import("./core/routes.js").Route | undefined} route @param {View} view */
@@ -66,8 +67,8 @@ async function page(route, view) {
   if (!route)
     return [header("Page not found"), empty("There is no page at this address", "Choose a page in the sidebar.")];
   if (can(...route.needs)) {
-    // Waits until the node responds before importing the page, because a browser never retries a failed import.
-    if (!imported.has(route)) await view.api.send("GET", "/v1/version", { anyStatus: true });
+    // Checks that the node responds before importing the page, because a browser never retries a failed import.
+    if (!imported.has(route)) await view.api.get("/v1/version");
     const module = await route.load();
     imported.add(route);
     return module.default(view);
@@ -95,7 +96,7 @@ document.addEventListener("click", (event) => {
   const isPlain = !(event.defaultPrevented || event.metaKey || event.ctrlKey || event.shiftKey || event.altKey);
   if (!isPlain || !anchor?.href.startsWith(location.origin + link(""))) return;
   event.preventDefault();
-  navigate(anchor.href, anchor.href === location.href);
+  if (!anchor.ariaDisabled) navigate(anchor.href, anchor.href === location.href);
 });
 // Ignores the `AbortError` of requests that were cancelled by leaving a view.
 addEventListener("unhandledrejection", (event) => event.reason?.name === "AbortError" && event.preventDefault());

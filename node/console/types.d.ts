@@ -35,8 +35,8 @@ declare global {
     params?: Query;
     body?: BodyInit;
     headers?: Record<string, string>;
-    /** Return the response whatever its status. */
-    anyStatus?: boolean;
+    /** Reports the upload of a `FormData`, and lets it be cancelled. */
+    onProgress?: (fraction: number) => void;
   }
 
   /** `params` fills the `{captures}` of the path. The rest becomes the query, without empty values. */
@@ -50,6 +50,8 @@ declare global {
     send(method: string, path: keyof paths, options?: SendOptions): Promise<Response>;
     /** Opens a WebSocket, which is closed when the view is left. */
     socket(path: keyof paths, params: Query): WebSocket;
+    /** A client that also stops at this signal. */
+    until(signal: AbortSignal): Api;
   }
 
   /** One visit of a page. */

@@ -2,7 +2,7 @@
 export { ApiError, parseJson, sleep, toJson, url } from "./core/api.js";
 export * from "./core/dom.js";
 export * as format from "./core/format.js";
-export { can, namespace, signIn } from "./core/session.js";
+export { can, draft, memory, namespace, saveDraft, signIn } from "./core/session.js";
 export { link } from "./core/view.js";
 export * from "./ui/chart.js";
 export * from "./ui/dialog.js";

@@ -44,18 +44,17 @@ export function url(path, params = {}) {
 /** @param {number} millis */
 export const sleep = (millis) => new Promise((done) => setTimeout(done, millis));
 
-/** @type {Promise<void> | undefined} */
-let outage;
+let isDown = false;
 
-/** Announces an outage, and resolves when the node is healthy again. */
-function recovery() {
-  return (outage ??= (async () => {
-    events.dispatchEvent(new CustomEvent("connection", { detail: false }));
-    do await sleep(1000);
-    while (!(await fetch("/v1/health", { signal: AbortSignal.timeout(TIMEOUT_MILLIS) }).catch(() => undefined))?.ok);
-    outage = undefined;
-    events.dispatchEvent(new CustomEvent("connection", { detail: true }));
-  })());
+/** Announces an outage, and its end. */
+async function watchOutage() {
+  if (isDown) return;
+  isDown = true;
+  events.dispatchEvent(new CustomEvent("connection", { detail: false }));
+  do await sleep(1000);
+  while (!(await fetch("/v1/version", { signal: AbortSignal.timeout(TIMEOUT_MILLIS) }).catch(() => undefined))?.ok);
+  isDown = false;
+  events.dispatchEvent(new CustomEvent("connection", { detail: true }));
 }
 
 /**
@@ -63,46 +62,75 @@ function recovery() {
  * @param {AbortSignal} signal
  */
 export async function heartbeat(signal) {
-  const timer = setTimeout(recovery, TIMEOUT_MILLIS);
+  const timer = setTimeout(watchOutage, TIMEOUT_MILLIS);
   const api = client(signal, credential("key") ? "key" : "admin");
   await api.get("/v1/auth/whoami").catch(() => {});
   clearTimeout(timer);
 }
 
 /**
- * Creates an API client. Reads are cancelled by the signal, and retried after an outage. Writes are never cancelled or
- * retried, so that they run at most once and their result is reported.
+ * Like `fetch`, which cannot report the progress of an upload.
+ * @param {Request} request @param {FormData} body @param {(fraction: number) => void} onProgress
+ * @returns {Promise<Response>}
+ */
+const upload = (request, body, onProgress) =>
+  new Promise((resolve, reject) => {
+    const transfer = new XMLHttpRequest();
+    transfer.open(request.method, request.url);
+    for (const [name, value] of request.headers) transfer.setRequestHeader(name, value);
+    transfer.upload.onprogress = ({ loaded, total }) => onProgress(loaded / total);
+    transfer.onload = () => resolve(new Response(transfer.response, { status: transfer.status }));
+    transfer.onerror = transfer.onabort = reject;
+    request.signal.addEventListener("abort", () => transfer.abort());
+    transfer.send(body);
+  });
+
+/**
+ * Announces the warnings in the response to a write, so that no page has to.
+ * @param {Partial<Pick<Schemas["RollbackResponse"], "warnings" | "late_nodes">> & { unconfirmed_nodes?: string[] }} body
+ */
+function announce({ warnings = [], late_nodes = [], unconfirmed_nodes = [] }) {
+  const late = late_nodes.map(({ name, reason }) => `The node ${name} is not ready: ${reason}`);
+  const isUnexplained = unconfirmed_nodes.length > 0 && !warnings.length;
+  const unconfirmed = isUnexplained
+    ? [`These nodes may not have the change yet: ${unconfirmed_nodes.join(", ")}.`]
+    : [];
+  for (const detail of [...warnings, ...late, ...unconfirmed])
+    events.dispatchEvent(new CustomEvent("warning", { detail }));
+}
+
+/**
+ * Creates an API client. After the signal, it cancels reads and uploads and starts no request. Other writes finish, so
+ * that their result is reported. No request is retried.
  * @param {AbortSignal} signal @param {import("./session.js").Kind} [credentialKind] @returns {Api}
  */
 export function client(signal, credentialKind) {
   /** @type {Api["send"]} */
-  async function send(method, path, options = {}) {
+  async function send(method, path, { params, body, onProgress, ...options } = {}) {
+    signal.throwIfAborted();
     const kind = credentialKind ?? (path.startsWith("/v1/admin/") ? "admin" : "key");
     const secret = credential(kind);
-    const isRead = method === "GET" || path === "/v1/rqlite/query" || path === "/v1/rqlite/history/query";
+    const isRead = method === "GET" || /^\/v1\/rqlite\/(query|history\/(query|preview))$/.test(path);
     const headers = { ...options.headers, ...(secret && { authorization: `Bearer ${secret}` }) };
-    const request = new Request(url(path, options.params), {
-      method,
-      headers,
-      body: options.body,
-      signal: isRead ? signal : null,
-    });
-    const response = await fetch(request).catch(() => undefined);
-    if (!response) {
-      if (isRead) signal.throwIfAborted();
-      const recovered = recovery();
-      if (isRead) return recovered.then(() => send(method, path, options));
-      throw new ApiError(0, {
-        error: "The node did not respond. Check whether the request took effect before you repeat it.",
-      });
+    const request = new Request(url(path, params), { method, headers, signal: isRead || onProgress ? signal : null });
+    const sent = onProgress && body instanceof FormData ? upload(request, body, onProgress) : fetch(request, { body });
+    const response = await sent.catch(() => undefined);
+    request.signal.throwIfAborted();
+    if (secret !== credential(kind)) throw new DOMException("The session has ended.", "AbortError");
+    if (response?.ok) return response;
+    const error = await response?.json().catch(() => undefined);
+    // A proxy responds in place of a node that it cannot reach.
+    if (!response || (!error && response.status >= 502)) {
+      watchOutage();
+      const advice = isRead ? "" : " Check whether the request took effect before you repeat it.";
+      throw new ApiError(0, { error: `The node did not respond.${advice}` });
     }
-    if (response.ok || options.anyStatus) return response;
-    if (response.status === 401 && secret && secret === credential(kind)) {
+    if (response.status === 401 && secret) {
       const revocable = kind === "key" ? "API key" : operatorName() && "operator's token";
       const reason = revocable ? `${revocable} was revoked or has expired` : "admin token has changed";
       signOut([kind], `The ${reason}. Sign in again.`);
     }
-    throw new ApiError(response.status, await response.json().catch(() => ({})));
+    throw new ApiError(response.status, error ?? {});
   }
 
   const call =
@@ -110,7 +138,9 @@ export function client(signal, credentialKind) {
     /** @param {Parameters<Api["send"]>[1]} path @param {object} [params] @param {unknown} [json] */
     async (path, params, json) => {
       const body = json === undefined ? {} : { body: toJson(json), headers: { "content-type": "application/json" } };
-      return parseJson(await (await send(method, path, { params: { ...params }, ...body })).text());
+      const result = parseJson(await (await send(method, path, { params: { ...params }, ...body })).text());
+      if (method !== "GET") announce(result);
+      return result;
     };
 
   /** @type {Api["socket"]} */
@@ -130,5 +160,6 @@ export function client(signal, credentialKind) {
     delete: call("DELETE"),
     send,
     socket,
+    until: (other) => client(AbortSignal.any([signal, other]), credentialKind),
   };
 }

@@ -40,17 +40,41 @@ function nodes(child) {
   return [child instanceof Node ? child : String(child)];
 }
 
+/** What tells a control from others. @param {Element} control */
+const identity = (control) =>
+  `${control.tagName} ${control.ariaLabel ?? control.getAttribute("name") ?? control.getAttribute("href") ?? control.textContent}`;
+
+/**
+ * Notes where the focus is, and returns a function that restores it. The focus never moves to another row of a table,
+ * where the next key would act on the wrong thing.
+ * @param {Element} element
+ */
+function noteFocus(element) {
+  const controls = () => [...element.querySelectorAll("a, button, input, select, textarea, [tabindex]")];
+  const focused = /** @type {Element} */ (document.activeElement);
+  const position = controls().indexOf(focused);
+  if (position < 0) return () => {};
+  const twins = () => controls().filter((control) => identity(control) === identity(focused));
+  const wasUnique = twins().length === 1;
+  const wasInRow = focused.closest("tbody");
+  return () => {
+    const same = wasUnique && twins().length === 1 ? twins()[0] : undefined;
+    const successor = controls()[position];
+    const other = wasInRow || successor?.closest("tbody") ? element.querySelector(".scroll") : successor;
+    /** @type {HTMLElement | null} */ (focused.isConnected ? focused : (same ?? other))?.focus({ preventScroll: true });
+  };
+}
+
 /**
  * Replaces the children of an element. Keyboard focus and horizontal scrolling keep their position.
  * @template {Element} E
  * @param {E} element @param {Child[]} children
  */
 export function fill(element, ...children) {
-  const focusable = () => [...element.querySelectorAll("a, button, input, select, textarea, [tabindex]")];
-  const focused = focusable().indexOf(/** @type {Element} */ (document.activeElement));
+  const restoreFocus = noteFocus(element);
   const offsets = [...element.querySelectorAll(".scroll")].map((scroller) => scroller.scrollLeft);
   element.replaceChildren(...nodes(children));
-  /** @type {HTMLElement | undefined} */ (focusable()[focused])?.focus({ preventScroll: true });
+  restoreFocus();
   for (const [at, scroller] of element.querySelectorAll(".scroll").entries())
     if (offsets[at]) scroller.scrollLeft = offsets[at];
   return element;

@@ -1,6 +1,7 @@
 // The layout around every page: the sidebar and the outage banner.
 import { button } from "../ui/form.js";
 import { icon } from "../ui/icons.js";
+import { toast } from "../ui/page.js";
 import { fill, h } from "./dom.js";
 import { ROUTES, SECTIONS } from "./routes.js";
 import { can, credential, events, namespace, operatorName, operatorScopes, scopes, signOut } from "./session.js";
@@ -30,8 +31,18 @@ export const frame = h("div.frame", h("header", skip, brand(), menu), sidebar, h
 
 events.addEventListener("connection", (event) => {
   const isBack = /** @type {CustomEvent} */ (event).detail;
-  fill(banner, !isBack && [icon("warning"), "The node is not responding. This page will continue when it is back."]);
+  const message = "The node is not responding, so this page is out of date. It will continue when the node is back.";
+  fill(banner, !isBack && [icon("warning"), message]);
+  main.classList.toggle("stale", !isBack);
 });
+events.addEventListener("warning", (event) => toast(/** @type {CustomEvent} */ (event).detail, "warn"));
+events.addEventListener("session", () => document.getElementById("toasts")?.replaceChildren());
+
+/** Also drops the URL's query, which may have the session's SQL or filters. */
+function leave() {
+  history.replaceState(null, "", link(""));
+  signOut(["key", "admin"]);
+}
 
 /** @param {string} name @param {string} label @param {string[]} granted */
 const identity = (name, label, granted) =>
@@ -57,7 +68,7 @@ export function drawSidebar(current) {
       kind: "icon collapse",
     }),
     button("Switch between light and dark", switchTheme, { icon: "theme", kind: "icon" }),
-    button("Sign out", () => signOut(["key", "admin"]), { icon: "sign-out", kind: "icon" }),
+    button("Sign out", leave, { icon: "sign-out", kind: "icon" }),
   );
   const identities = [
     identity(namespace(), "Scopes", scopes()),

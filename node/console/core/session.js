@@ -2,15 +2,30 @@
 
 /** @typedef {"key" | "admin"} Kind */
 
-/** Fires `session` when a credential is dropped, and `connection` when the node stops or starts responding. */
+/**
+ * Fires `session` when a credential is dropped, `connection` when the node stops or starts responding, and `warning` for
+ * each warning in the response to a write.
+ */
 export const events = new EventTarget();
 
-/** @type {Partial<Record<Kind, { secret: string, identity: Schemas["WhoAmI"] }>>} */
+/** @type {Partial<Record<Kind, { secret: string, identity: Schemas["WhoAmI"], draft?: string }>>} */
 const stored = JSON.parse(sessionStorage.getItem("credentials") ?? "{}");
 const save = () => sessionStorage.setItem("credentials", JSON.stringify(stored));
 
 /** @param {Kind} kind */
 export const credential = (kind) => stored[kind]?.secret;
+
+/** What pages keep between visits. It is in memory only, and goes with the API key. @type {Map<string, string>} */
+export const memory = new Map();
+
+/** The SQL editor's text, which also survives a reload. */
+export const draft = () => stored.key?.draft ?? "";
+
+/** @param {string} text */
+export function saveDraft(text) {
+  if (stored.key) stored.key.draft = text;
+  save();
+}
 
 /** The namespace of the API key. */
 export const namespace = () => stored.key?.identity.namespace ?? "";
@@ -51,6 +66,7 @@ export async function signIn(secret) {
     throw new Error("This token belongs to an end user.");
   if (identity.operator && !["admin", "read"].some((scope) => identity.operator_scopes.includes(scope)))
     throw new Error("This token can only take backups.");
+  if (identity.method !== "admin") memory.clear();
   stored[identity.method === "admin" ? "admin" : "key"] = { secret, identity };
   save();
 }
@@ -67,6 +83,7 @@ export async function redeem(code) {
 /** @param {Kind[]} kinds @param {string} [reason] shown on the sign-in page */
 export function signOut(kinds, reason) {
   for (const kind of kinds) delete stored[kind];
+  memory.clear();
   save();
   events.dispatchEvent(new CustomEvent("session", { detail: reason }));
 }

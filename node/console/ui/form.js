@@ -68,11 +68,25 @@ export function select(name, options, value, attributes) {
 export const checkbox = (name, label, checked) =>
   h("label.checkbox", h("input", { type: "checkbox", name, checked }), h("span", label));
 
-/** @param {HTMLFormElement} element */
-const valuesOf = (element) => /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(element)));
+/** A form's values. One-line fields are trimmed, unless they have the class `exact`. @param {HTMLFormElement} element */
+function valuesOf(element) {
+  const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(element)));
+  for (const { name, value } of /** @type {NodeListOf<HTMLInputElement>} */ (
+    element.querySelectorAll("input:not(.exact)")
+  ))
+    if (typeof values[name] === "string") values[name] = value.trim();
+  return values;
+}
+
+/** Enables or disables the controls with the class `cancel` or `close`. @param {Element} inside a form @param {boolean} isAllowed */
+export function allowCancel(inside, isAllowed) {
+  for (const exit of (inside.closest("dialog") ?? inside).querySelectorAll(".cancel, .close"))
+    exit.ariaDisabled = isAllowed ? null : "true";
+}
 
 /**
- * A form, which Ctrl-Enter also submits. If the action throws, the form shows the error and keeps its input.
+ * A form, which Ctrl-Enter also submits. If the action throws, the form shows the error and keeps its input. It cannot
+ * be cancelled while the action runs.
  * @param {Child} fields @param {string} label of the submit button
  * @param {(values: Record<string, string>) => unknown} action
  * @param {{ danger?: boolean, buttons?: Child }} [options]
@@ -81,13 +95,33 @@ export function form(fields, label, action, { danger, buttons } = {}) {
   const problem = h("div", { role: "alert" });
   const submit = h("button.button.primary", { type: "submit", class: danger && "danger" }, label);
   const element = h("form.stack", fields, problem, h("div.row.buttons", buttons, submit));
+  /** @param {Error} error */
+  function show(error) {
+    // Falls back to a toast if the user has closed the dialog or left the page.
+    if (!element.isConnected) return report(error);
+    const isConflict = "code" in error && error.code === "CONFLICT" && element.closest("dialog");
+    const advice = isConflict && h("p", "To act on the current state, cancel and start again.");
+    fill(problem, notice("bad", messageOf(error), advice)).scrollIntoView({ block: "nearest" });
+  }
+  async function run() {
+    allowCancel(element, false);
+    fill(problem);
+    const isLocked = () => element.querySelector("button.cancel[aria-disabled]");
+    const timer = setTimeout(
+      () => isLocked() && fill(problem, notice("info", "Waiting for the node. This cannot be cancelled now.")),
+      3000,
+    );
+    try {
+      await action(valuesOf(element));
+    } finally {
+      clearTimeout(timer);
+      fill(problem);
+      allowCancel(element, true);
+    }
+  }
   element.addEventListener("submit", (event) => {
     event.preventDefault();
-    fill(problem);
-    busy(submit, () => action(valuesOf(element))).catch((error) =>
-      // Falls back to a toast if the user has closed the dialog or left the page.
-      element.isConnected ? fill(problem, notice("bad", messageOf(error))) : report(error),
-    );
+    busy(submit, run).catch(show);
   });
   element.addEventListener("keydown", (event) => {
     // Ignores key repeats, so that holding the keys does not also submit a confirmation dialog that the form opens.

@@ -1,5 +1,8 @@
 // The building blocks of a page, and its loading, empty and error states.
+import { ApiError } from "../core/api.js";
 import { fill, h, hasSelection } from "../core/dom.js";
+import * as format from "../core/format.js";
+import { events } from "../core/session.js";
 import { button } from "./form.js";
 import { icon } from "./icons.js";
 import { text } from "./text.js";
@@ -85,12 +88,14 @@ export function notice(tone, ...content) {
 export const silentNodes = (silent = []) =>
   silent.length > 0 && notice("warn", `This is incomplete, because these nodes did not respond: ${silent.join(", ")}.`);
 
-/** @param {string} message @param {Tone} [tone] */
+/** A message at the top. A warning stays until it is dismissed. @param {string} message @param {Tone} [tone] */
 export function toast(message, tone = "good") {
   const element = notice(tone, message);
   const toasts = /** @type {HTMLElement} */ (document.getElementById("toasts"));
-  toasts.replaceChildren(...[...toasts.children].slice(-2), element);
-  setTimeout(() => element.remove(), tone === "good" ? 4000 : 10_000);
+  for (const old of [...toasts.querySelectorAll(".notice:not(.warn)")].slice(0, -2)) old.remove();
+  toasts.append(element);
+  if (tone === "warn") element.append(button("Dismiss", () => element.remove(), { icon: "close", kind: "icon small" }));
+  else setTimeout(() => element.remove(), tone === "good" ? 4000 : 10_000);
 }
 
 /** @param {unknown} error */
@@ -104,15 +109,29 @@ export const loading = () =>
  */
 export const empty = (title, advice, ...more) => h("div.state", h("strong", title), h("p.muted", advice), more);
 
-/** @param {unknown} error @param {() => unknown} retry */
-export const errorState = (error, retry) =>
-  h(
+/** If the node did not respond, it retries when the node is back. @param {unknown} error @param {() => unknown} retry */
+export function errorState(error, retry) {
+  const element = h(
     "div.state.failed",
     { role: "alert" },
     h("strong", "This could not be loaded"),
     h("p.muted", text(messageOf(error), 600)),
     button("Try again", retry),
   );
+  if (error instanceof ApiError && error.code === "UNREACHABLE")
+    events.addEventListener("connection", () => element.isConnected && retry(), { once: true });
+  return element;
+}
+
+/** Says that the data after it is old, and greys it out. @param {number} loadedAt @param {unknown} reason */
+export function staleNotice(loadedAt, reason) {
+  const element = notice("warn", `This is out of date. It is from ${format.dateTime(loadedAt)}. ${messageOf(reason)}`);
+  element.classList.add("stale-notice");
+  return element;
+}
+
+/** After this long, a region says that its refreshes are paused. */
+const PAUSE_NOTICE_MILLIS = 30_000;
 
 /**
  * A part of a page that loads by itself, with a loading and an error state.
@@ -121,26 +140,38 @@ export const errorState = (error, retry) =>
 export function region(view, load, refreshMillis) {
   const element = h("div.region.stack", loading());
   let latest = 0;
-  /** @type {Child} */
-  let loaded;
+  /** When the content was loaded, or 0 without any. */
+  let loadedAt = 0;
+  /** @param {unknown} reason */
+  function markStale(reason) {
+    element.querySelector(":scope > .stale-notice")?.remove();
+    element.prepend(staleNotice(loadedAt, reason));
+  }
   /** @param {boolean} isRefresh if so, an error leaves the previous content visible */
   async function update(isRefresh) {
     const turn = ++latest;
     const isCurrent = () => turn === latest && !view.signal.aborted;
     try {
       const content = await load();
-      if (isCurrent()) fill(element, (loaded = content));
+      if (!isCurrent()) return;
+      loadedAt = Date.now();
+      fill(element, content);
     } catch (error) {
-      if (!isRefresh) loaded = undefined;
-      const stale = loaded && [notice("warn", `This may be out of date: ${messageOf(error)}`), loaded];
-      if (isCurrent()) fill(element, stale || errorState(error, reload));
+      if (!isCurrent()) return;
+      if (isRefresh && loadedAt) return markStale(error);
+      loadedAt = 0;
+      fill(element, errorState(error, reload));
     }
   }
   const reload = () => update(false);
   const first = reload();
   // Refreshes pause while text is selected or a dialog is open. A dialog returns the focus to the button that opened
   // it, which a refresh would replace.
-  const isInUse = () => hasSelection(element) || document.querySelector("dialog");
-  if (refreshMillis) first.then(() => view.every(refreshMillis, () => isInUse() || update(true)));
+  async function refresh() {
+    if (document.querySelector("dialog")) return;
+    if (!hasSelection(element)) return update(true);
+    if (loadedAt && Date.now() - loadedAt > PAUSE_NOTICE_MILLIS) markStale("Updates pause while text is selected.");
+  }
+  if (refreshMillis) first.then(() => view.every(refreshMillis, refresh));
   return Object.assign(element, { reload });
 }

@@ -5,8 +5,8 @@ import { providersCard, walletsCard } from "./sign-in.js";
 
 /** @param {View} view */
 export default function access(view) {
-  const { current, element } = tabs(view, { keys: "API keys", users: "End-user sign-in" });
-  const keys = () => (can("admin", "observer") ? keysCard(view, namespace()) : keyCommands(namespace()));
+  const { current, element } = tabs(view, { keys: "API keys", users: can("read") && "End-user sign-in" });
+  const keys = () => (can("admin", "keys", "observer") ? keysCard(view, namespace()) : keyCommands(namespace()));
   return [
     header("Access", { about: `Who can call the namespace ${namespace()}.` }),
     element,

@@ -25,13 +25,14 @@ import { condition, filtersOf, OPERATORS, preferredType, selection } from "./sel
 
 const PAGE_ROWS = 50;
 
-/** @param {View} view @param {import("./schema.js").Entry} entry */
-export const browser = (view, entry) => region(view, async () => tableCard(view, await describe(view, entry)));
+/** @param {View} view @param {import("./schema.js").Entry} entry @param {Child} [action] one more button */
+export const browser = (view, entry, action) =>
+  region(view, async () => tableCard(view, await describe(view, entry), action));
 
-/** @param {View} view @param {import("./schema.js").Table} table */
-function tableCard(view, table) {
+/** @param {View} view @param {import("./schema.js").Table} table @param {Child} action */
+function tableCard(view, table, action) {
   const filters = filtersOf(view);
-  const canEdit = table.key.length > 0 && can("deploy");
+  const canEdit = table.key.length > 0 && !table.at && can("deploy");
   const verb = canEdit ? "Edit" : "View";
   /** @param {import("./selection.js").Filter[]} updated */
   const filterBy = (updated) => view.go(view.href({ where: updated.length ? JSON.stringify(updated) : "", page: "" }));
@@ -56,7 +57,9 @@ function tableCard(view, table) {
   function noRows(page) {
     const back = button("Go to the first page", () => show({ page: "" }));
     if (page > 1) return empty("This page is past the last row", "The table has fewer rows.", back);
-    if (filters.length) return empty("No rows match", "Remove a filter to see more.");
+    if (filters.length)
+      return empty("No rows match", "Remove a filter to see more. Text is compared only with text, not with numbers.");
+    if (table.at) return empty("No rows", "The table was empty at that time.");
     if (table.type === "view") return empty("No rows yet", "Fill the tables that this view reads.");
     return empty("No rows yet", "Insert a row here, from a function, or with orama db import.");
   }
@@ -100,7 +103,7 @@ function tableCard(view, table) {
   // The count loads separately, because it scans the whole table. If it fails, paging works without a total.
   const [total, pageCount] = [h("span.muted.subtitle"), h("span")];
   const { from, args } = selection(view, table);
-  query(view, `SELECT count(*) AS n ${from}`, args).then(
+  query(view, `SELECT count(*) AS n ${from}`, args, table.at).then(
     ({ items: [{ n }] }) => {
       fill(total, format.plural(Number(n), "row"));
       fill(pageCount, `of ${format.number(Math.ceil(Number(n) / PAGE_ROWS))}`);
@@ -118,7 +121,7 @@ function tableCard(view, table) {
     const fields = [
       field("Column", chooser),
       field("Operator", select("operator", Object.fromEntries(OPERATORS.map((item) => [item, item])))),
-      field("Value", input("value"), hint),
+      field("Value", input("value", { class: "exact" }), hint),
     ];
     await formDialog("Filter rows", fields, "Apply", ({ column, operator, value }) => {
       /** @type {import("./selection.js").Filter} */
@@ -143,6 +146,7 @@ function tableCard(view, table) {
     button("Export CSV", () => exportTable(view, table, progress), { kind: "small", icon: "download" }),
     canEdit &&
       h("a.button.small.primary", { href: view.href({ table: table.name, row: "new" }) }, icon("plus"), "Insert row"),
+    action,
   ];
   return card([text(table.name, 60), " ", total], [chips.length > 0 && h("div.row.chips", chips), rows], actions);
 }

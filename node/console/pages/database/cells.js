@@ -28,6 +28,9 @@ export async function query(view, sql, args = [], at) {
   return { columns, items: /** @type {Record<string, Scalar>[]} */ (items) };
 }
 
+/** Makes the history list a statement, even if it changes only one row. @param {string} sql */
+export const listed = (sql) => `/* history */ ${sql}`;
+
 /**
  * Runs writes in one transaction, which unlike `/exec` also accepts the scope `deploy`.
  * @param {View} view @param {Sql[]} statements
@@ -35,7 +38,7 @@ export async function query(view, sql, args = [], at) {
 export async function write(view, statements) {
   const ops = statements.map(({ sql, args }) => ({ kind: "exec", sql, args }));
   const { results } = await view.api.post("/v1/rqlite/transaction", {}, { ops, return_results: true });
-  return /** @type {{ rows_affected: number, rows?: Record<string, Scalar>[] }[]} */ (results);
+  return /** @type {{ rows_affected: number, columns?: string[], rows?: Record<string, Scalar>[] }[]} */ (results);
 }
 
 /**

@@ -42,7 +42,7 @@ export async function exportTable(view, table, progress) {
           ? { sql: `${from} AND ${rowid} > ? ${order} LIMIT ?`, args: [...args, last, limit] }
           : range(count, limit);
       try {
-        const { items } = await query(view, `SELECT ${list} ${rest.sql}`, rest.args);
+        const { items } = await query(view, `SELECT ${list} ${rest.sql}`, rest.args, table.at);
         parts.push(new Blob([csv(items.map((item) => names.map((_, at) => item[`v${at}`])))]));
         if (items.length < limit) return saveFile(`${table.name}.csv`, new Blob(parts));
         [count, last] = [count + limit, items[limit - 1].id];

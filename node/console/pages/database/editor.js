@@ -5,6 +5,7 @@ import {
   can,
   card,
   code,
+  draft,
   empty,
   field,
   fill,
@@ -15,13 +16,14 @@ import {
   h,
   namespace,
   notice,
+  saveDraft,
   saveFile,
   text,
   textarea,
 } from "../../ui.js";
-import { query, showCell, write } from "./cells.js";
+import { listed, query, showCell, write } from "./cells.js";
 import { csv } from "./csv.js";
-import { statementsOf } from "./statements.js";
+import { statementsOf, withoutTransaction } from "./statements.js";
 
 /** @typedef {import("./statements.js").Statement} Statement */
 
@@ -29,8 +31,7 @@ const SHOWN_ROWS = 200;
 
 /** @param {View} view */
 export function editor(view) {
-  const draftKey = `sql:${namespace()}`;
-  const area = textarea("sql", view.query.get("sql") ?? sessionStorage.getItem(draftKey) ?? "", {
+  const area = textarea("sql", view.query.get("sql") ?? draft(), {
     rows: 8,
     required: true,
     placeholder: "SELECT name FROM sqlite_schema",
@@ -38,7 +39,7 @@ export function editor(view) {
   area.addEventListener("input", () => {
     if (view.query.has("sql")) view.setQuery({ sql: "" });
     // Very long drafts are not saved: sessionStorage has a quota, and they exceed the SQL request limit anyway.
-    sessionStorage.setItem(draftKey, area.value.length < 1_000_000 ? area.value : "");
+    saveDraft(area.value.length < 1_000_000 ? area.value : "");
   });
   const results = h("div.stack");
   const status = h("span.muted", { role: "status" });
@@ -46,42 +47,47 @@ export function editor(view) {
   /** @param {Statement[]} statements */
   async function execute(statements) {
     const startedAt = performance.now();
-    const cards = [];
+    /** @param {number} index @param {string} outcome @param {Error} error */
+    const failure = (index, outcome, error) =>
+      statements.length === 1 || error.name === "AbortError"
+        ? error
+        : new Error(
+            `Statement ${statements[index].nth} failed${outcome}: ${error.message}\n${statements[index].sql.slice(0, 200)}`,
+          );
     if (statements.every(({ isRead }) => isRead)) {
-      for (const { sql } of statements) cards.push(resultCard(sql, await query(view, sql)));
+      for (const [index, { sql }] of statements.entries()) {
+        const result = await query(view, sql).catch((error) => Promise.reject(failure(index, "", error)));
+        results.append(resultCard(sql, result));
+      }
     } else {
-      const writes = statements.map(({ sql }) => ({ sql, args: [] }));
+      const writes = statements.map(({ sql, warning }) => ({ sql: warning ? listed(sql) : sql, args: [] }));
       const outcomes = await write(view, writes).catch((error) => {
         const index =
           error instanceof ApiError ? /** @type {{ failed_index?: number }} */ (error.body).failed_index : undefined;
-        if (index === undefined || statements.length === 1) throw error;
-        const start = statements[index].sql.slice(0, 200);
-        throw new Error(`Statement ${index + 1} failed, so nothing was changed: ${error.message}\n${start}`);
+        throw index === undefined ? error : failure(index, ", so nothing was changed", error);
       });
       const affected = outcomes.reduce((sum, result) => sum + result.rows_affected, 0);
       const committed = format.plural(outcomes.length, "statement");
-      cards.push(notice("good", `Committed ${committed}. ${format.plural(affected, "row")} changed.`));
-      for (const [at, { rows }] of outcomes.entries()) {
-        if (rows) cards.push(resultCard(statements[at].sql, { columns: Object.keys(rows[0] ?? {}), items: rows }));
-      }
+      results.append(notice("good", `Committed ${committed}. ${format.plural(affected, "row")} changed.`));
+      for (const [at, { columns, rows }] of outcomes.entries())
+        if (columns && rows) results.append(resultCard(statements[at].sql, { columns, items: rows }));
     }
-    fill(results, cards);
     fill(status, `Done in ${format.duration(Math.round(performance.now() - startedAt))}`);
   }
 
   async function run() {
     fill(results);
     fill(status);
-    const statements = statementsOf(area.value);
+    const statements = withoutTransaction(statementsOf(area.value));
     if (!statements.length) throw new Error("Enter a statement.");
     if (!can("deploy") && !statements.every(({ isRead }) => isRead))
       throw new Error("This API key can only read. Writing needs the scope deploy or admin.");
     const destructive = statements.filter(({ warning }) => warning);
-    const listed = destructive.map(({ sql, warning }) => h("div", h("p", warning, ":"), code(sql)));
+    const list = destructive.map(({ sql, warning }) => h("div", h("p", warning, ":"), code(sql)));
     const count = format.plural(destructive.length, "destructive statement");
     const question = ["Run ", count, " in ", h("code", namespace()), "?"];
     // The statements run after the dialog has closed, so that an error appears next to the SQL.
-    if (destructive.length && !(await formDialog(question, listed, "Run anyway", () => {}, { danger: true }))) return;
+    if (destructive.length && !(await formDialog(question, list, "Run anyway", () => {}, { danger: true }))) return;
     await execute(statements);
   }
 

@@ -4,7 +4,7 @@ import { browser } from "./browser.js";
 import { editor } from "./editor.js";
 import { recovery } from "./history.js";
 import { rowPage } from "./row.js";
-import { describe, schema, tableMenu } from "./schema.js";
+import { describe, entries, schema, tableMenu } from "./schema.js";
 import { slowStatements } from "./slow.js";
 
 await stylesheet(import.meta.resolve("./database.css"));
@@ -15,21 +15,29 @@ export default async function database(view) {
     rows: "Rows",
     schema: "Schema",
     sql: "SQL editor",
-    slow: "Slow statements",
+    slow: can("read") && "Slow statements",
     history: can("admin") && "History",
   };
   const { current, element } = tabs(view, titles, ["table"]);
-  const download = async () =>
-    saveFile(`${namespace()}.db`, await (await view.api.send("GET", "/v1/rqlite/export")).blob());
+  const at = current === "history" ? view.query.get("at") : null;
+  async function download() {
+    const response = await view.api.send("GET", at ? "/v1/rqlite/history/export" : "/v1/rqlite/export", {
+      params: { at },
+    });
+    saveFile(`${namespace()}${at ? `-${at}` : ""}.db`, await response.blob());
+  }
   const top = [
-    header("Database", { actions: button("Download SQLite file", download, { icon: "download" }) }),
+    header("Database", {
+      actions:
+        can("read") && button(`Download SQLite file${at ? " of that time" : ""}`, download, { icon: "download" }),
+    }),
     element,
   ];
   if (current === "sql") return [top, editor(view)];
   if (current === "slow") return [top, slowStatements(view)];
-  if (current === "history") return [top, await recovery(view)];
+  if (current === "history") return recovery(view, top);
 
-  const tables = /** @type {import("./schema.js").Entry[]} */ ((await view.api.get("/v1/rqlite/schema")).tables);
+  const tables = await entries(view);
   if (!tables.length) {
     const start = h("a.button", { href: link("database", { tab: "sql" }) }, "Open the SQL editor");
     const advice = "Create a table in the SQL editor, or put SQL files in migrations/ and apply them:";

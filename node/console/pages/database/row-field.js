@@ -11,6 +11,19 @@ const EDITABLE_BYTES = 32 * 1024;
 const FILE_BYTES = 900 * 1024;
 
 /**
+ * Gives each line that was not edited its line break back, because a text area turns all of them into LF.
+ * @param {string} edited @param {string} original
+ */
+function withLineBreaks(edited, original) {
+  const breaks = [...(original.match(/\r\n?|\n/g) ?? [])];
+  const lines = original.split(/\r\n?|\n/);
+  const byLine = Map.groupBy(breaks, (_, at) => lines[at]);
+  const usual = breaks.includes("\r\n") && !breaks.includes("\n") ? "\r\n" : "\n";
+  const parts = edited.split("\n");
+  return parts.map((line, at) => (at < parts.length - 1 ? line + (byLine.get(line)?.shift() ?? usual) : line)).join("");
+}
+
+/**
  * @param {import("./schema.js").TableColumn} column
  * @param {import("./cells.js").Cell | undefined} original absent in a new row
  * @param {boolean} canEdit
@@ -53,6 +66,9 @@ export function valueField(column, original, canEdit) {
 
   area.addEventListener("input", () => {
     if (type.value === "null" || type.value === "default") type.value = preferredType(column) ?? "text";
+    // A DECIMAL column stores 10.00 as an integer, which must not keep the user from entering 10.5.
+    if (type.value === "integer" && preferredType(column) !== "integer" && area.value.includes("."))
+      type.value = "real";
     setExactValue(undefined);
   });
   type.addEventListener("change", () => {
@@ -77,8 +93,8 @@ export function valueField(column, original, canEdit) {
 
   function cell() {
     try {
-      const usesCrlf = original?.type === "text" && String(original.value).includes("\r\n");
-      return exactValue ?? fromInput(type.value, usesCrlf ? area.value.replaceAll("\n", "\r\n") : area.value);
+      const before = original?.type === "text" ? String(original.value) : "";
+      return exactValue ?? fromInput(type.value, withLineBreaks(area.value, before));
     } catch (error) {
       area.focus();
       throw new Error(`${name}: ${messageOf(error)}`);

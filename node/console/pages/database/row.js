@@ -1,6 +1,6 @@
 // One row: shows its complete values, and inserts, updates or deletes it.
-import { button, can, confirm, empty, fill, form, h, header, parseJson, toast } from "../../ui.js";
-import { aliased, argument, column, quoted, selectCells, toInput, write } from "./cells.js";
+import { button, can, confirm, empty, form, format, h, header, parseJson, toast } from "../../ui.js";
+import { aliased, argument, column, listed, quoted, selectCells, toInput, write } from "./cells.js";
 import { valueField } from "./row-field.js";
 import { selection } from "./selection.js";
 
@@ -26,7 +26,7 @@ export async function rowPage(view, table) {
   const { name, columns, key } = table;
   const id = view.query.get("row");
   const isNew = id === "new";
-  const canEdit = key.length > 0 && id !== null && can("deploy");
+  const canEdit = key.length > 0 && id !== null && !table.at && can("deploy");
   const back = view.href({ row: "", offset: "" });
   const title = isNew ? "New row" : id ? `Row ${id}` : "Row";
   const byKey = {
@@ -34,36 +34,36 @@ export async function rowPage(view, table) {
     args: id && !isNew ? parseJson(`[${id}]`) : [],
   };
   const from = id
-    ? { ...byKey, sql: `FROM ${aliased(table)} WHERE ${byKey.sql}` }
+    ? { ...byKey, sql: `FROM ${aliased(table)} WHERE ${byKey.sql}`, at: table.at }
     : selection(view, table).range(Number(view.query.get("offset")), 1);
   const expressions = columns.map((item) => column(item.name));
   const read = async () => (await selectCells(view, expressions, from))[0];
 
-  let row = isNew ? [] : await read();
+  const row = isNew ? [] : await read();
   if (!row)
     return [
       header(title, { parent: [name, back] }),
       h("div.card", empty("There is no such row", "It may have been deleted.")),
     ];
-  let fields = columns.map((item, at) => valueField(item, row[at], canEdit));
-  const elements = () => fields.map(({ element }) => element);
-  const list = h("div.stack", elements());
+  const fields = columns.map((item, at) => valueField(item, row[at], canEdit));
+  const list = h(
+    "div.stack",
+    fields.map(({ element }) => element),
+  );
 
-  /** Fails if someone else has changed the row. Fields that the user has not edited then show their new values. */
+  /** Fails unless the row is as it was shown. Its key does not tell, because a new row may reuse a deleted one's. */
   async function ensureCurrent() {
     const current = await read();
     if (!current) throw new Error("Someone else has deleted this row. Nothing was saved.");
     const changed = [...columns.keys()].filter(
       (at) => current[at].type !== row[at].type || current[at].value !== row[at].value,
     );
-    row = current;
     if (!changed.length) return;
-    fields = fields.map((field, at) => (field.isEdited() ? field : valueField(columns[at], row[at], canEdit)));
-    fill(list, elements());
     const values = changed.map(
-      (at) => `${columns[at].name} is now ${row[at].value === null ? "NULL" : toInput(row[at]).slice(0, 60)}`,
+      (at) => `${columns[at].name} is now ${current[at].value === null ? "NULL" : toInput(current[at]).slice(0, 60)}`,
     );
-    const problem = "Someone else has changed this row, so nothing was written. Check the changes, and submit again.";
+    const problem =
+      "Someone else has changed or replaced this row, so nothing was written. Choose Reload to start again.";
     throw new Error([problem, ...values].join("\n"));
   }
 
@@ -75,7 +75,7 @@ export async function rowPage(view, table) {
     await ensureCurrent();
     const conditions = [byKey, ...columns.flatMap((item, at) => (item.hidden ? [] : stillHas(item.name, row[at])))];
     const guarded = {
-      sql: `${sql} WHERE ${conditions.map((item) => item.sql).join(" AND ")}`,
+      sql: listed(`${sql} WHERE ${conditions.map((item) => item.sql).join(" AND ")}`),
       args: [...args, ...conditions.flatMap((item) => item.args)],
     };
     const [{ rows_affected }] = await write(view, [guarded]);
@@ -107,16 +107,19 @@ export async function rowPage(view, table) {
   }
 
   const remove = () =>
-    confirm(
-      "Delete row",
-      `${id} of ${name}`,
-      "This cannot be undone. Foreign keys and triggers may change other rows too.",
-      async () => finish(await change(`DELETE FROM ${aliased(table)}`, []), "Row deleted"),
+    confirm("Delete row", `${id} of ${name}`, "Foreign keys and triggers may change other rows too.", async () =>
+      finish(await change(`DELETE FROM ${aliased(table)}`, []), "Row deleted"),
     );
-  const actions = canEdit && !isNew && button("Delete row", remove, { kind: "danger", icon: "trash" });
-  const about = !key.length && "Read-only: these rows have no key that identifies them.";
+  const actions = canEdit &&
+    !isNew && [
+      button("Reload", view.reload, { icon: "retry" }),
+      button("Delete row", remove, { kind: "danger", icon: "trash" }),
+    ];
+  const about = table.at
+    ? `As it was at ${format.dateTime(table.at)}.`
+    : !key.length && "Read-only: these rows have no key that identifies them.";
   const body = canEdit
-    ? form(list, isNew ? "Insert row" : "Save row", save, { buttons: h("a.button", { href: back }, "Cancel") })
+    ? form(list, isNew ? "Insert row" : "Save row", save, { buttons: h("a.button.cancel", { href: back }, "Cancel") })
     : list;
   return [header(title, { parent: [name, back], about, actions }), h("div.card.padded", body)];
 }

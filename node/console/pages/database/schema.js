@@ -3,19 +3,29 @@ import { badge, card, code, grid, h, link, region, text } from "../../ui.js";
 import { ALIAS, query } from "./cells.js";
 
 /**
- * @typedef {{ name: string, type: string, sql: string }} Entry a table or view in the schema
+ * @typedef {{ name: string, type: string, sql: string, at?: string }} Entry a table or view in the schema, with `at` as
+ *   it was at that time
  * @typedef {{ name: string, type: string, notnull: number, dflt_value: string | null, pk: number, hidden: number }}
  *   TableColumn `hidden` is not 0 for a generated column
  * @typedef {Entry & { columns: TableColumn[], key: string[], hasRowid: boolean }} Table `key` identifies a row, and is
  *   empty if nothing does
  */
 
+/** The tables and views, without those in which a full-text index stores its data. @param {View} view @param {string} [at] */
+export async function entries(view, at) {
+  const sql = `SELECT name, ${ALIAS}.type, sql FROM sqlite_schema AS ${ALIAS} JOIN pragma_table_list AS t USING (name)
+    WHERE ${ALIAS}.type IN ('table', 'view') AND t.type != 'shadow' AND name NOT GLOB 'sqlite_*'
+    AND name NOT GLOB '_orama_*' ORDER BY name`;
+  return (await query(view, sql, [], at)).items.map((item) => /** @type {Entry} */ ({ ...item, at }));
+}
+
 /** @param {View} view @param {Entry} entry @returns {Promise<Table>} */
 export async function describe(view, entry) {
   // `hidden != 1` skips the hidden columns of a full-text table, such as `rank`, which hold no data.
   const sql = `SELECT ${ALIAS}.*, wr FROM pragma_table_list(?1), pragma_table_xinfo(?1) AS ${ALIAS}
     WHERE hidden != 1 ORDER BY cid`;
-  const columns = /** @type {(TableColumn & { wr: number })[]} */ ((await query(view, sql, [entry.name])).items);
+  const { items } = await query(view, sql, [entry.name], entry.at);
+  const columns = /** @type {(TableColumn & { wr: number })[]} */ (items);
   if (!columns.length) throw new Error("The table no longer exists.");
   // Identifies rows by rowid, because a rowid table's primary key may be NULL in several rows. This needs a rowid alias
   // that no column shadows.

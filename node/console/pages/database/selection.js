@@ -8,7 +8,7 @@ const COMPARISONS = ["=", "IS NOT", "<", "<=", ">", ">="];
 
 /**
  * The type of value that a column prefers, by SQLite's rules of affinity.
- * @param {import("./schema.js").TableColumn} column
+ * @param {{ type: string }} column
  */
 export function preferredType({ type }) {
   const rules = { integer: /INT/i, text: /CHAR|CLOB|TEXT/i, blob: /BLOB/i, real: /REAL|FLOA|DOUB/i };
@@ -26,21 +26,46 @@ export function filtersOf(view) {
   }
 }
 
+/** Ignores case. SQLite's `lower` knows only A to Z, so other letters are replaced. @param {string} name @param {string} typed */
+function contains(name, typed) {
+  const needle = [...typed].map((char) => char.toLowerCase());
+  const letters = [...new Set([...typed, ...needle.map((char) => char.toUpperCase())])].filter(
+    (char) => char > "~" && char !== char.toLowerCase() && [...char].length === 1,
+  );
+  const haystack = letters.reduce((sql) => `replace(${sql}, ?, ?)`, `lower(${column(name)})`);
+  const args = [...letters.flatMap((char) => [char, char.toLowerCase()]), needle.join("")];
+  return { sql: `instr(${haystack}, ?)`, args };
+}
+
+/** The number that a filter's text stands for, if any. @param {string} typed */
+function numberOf(typed) {
+  if (/^(true|false)$/i.test(typed)) return Number(typed.toLowerCase() === "true");
+  if (/^[-+]?\d+$/.test(typed)) return argument(fromInput("integer", typed));
+  if (/^[-+]?\d*\.?\d+(e[-+]?\d+)?$/i.test(typed)) return argument(fromInput("real", typed));
+}
+
 /** @param {import("./schema.js").Table} table @param {Filter} filter @returns {import("./cells.js").Sql} */
 export function condition(table, [name, operator, typed]) {
   if (!OPERATORS.includes(operator)) throw new Error(`There is no filter ${operator}.`);
-  if (operator.endsWith("NULL")) return { sql: `${column(name)} ${operator}`, args: [] };
-  if (operator === "contains") return { sql: `instr(lower(${column(name)}), lower(?))`, args: [typed] };
-  // Infers the argument's type from its text, because SQLite does not convert arguments for an untyped column.
-  const isText = table.columns.some((item) => item.name === name && preferredType(item) === "text");
-  const number = /^(0|-?[1-9]\d*)$/.test(typed) ? "integer" : /^-?\d+\.\d+$/.test(typed) ? "real" : "text";
+  const value = column(name);
+  if (operator.endsWith("NULL")) return { sql: `${value} ${operator}`, args: [] };
+  if (operator === "contains") return contains(name, typed);
+  const comparison = COMPARISONS[OPERATORS.indexOf(operator)];
+  const plain = (/** @type {unknown} */ arg) => ({ sql: `${value} ${comparison} ?`, args: [arg] });
+  const type = preferredType(table.columns.find((item) => item.name === name) ?? { type: "" });
+  if (type === "text") return plain(typed);
   const hex = /^x'(.*)'$/i.exec(typed)?.[1];
-  const cell = isText
-    ? fromInput("text", typed)
-    : hex === undefined
-      ? fromInput(number, typed)
-      : fromInput("blob", hex);
-  return { sql: `${column(name)} ${COMPARISONS[OPERATORS.indexOf(operator)]} ?`, args: [argument(cell)] };
+  if (hex !== undefined) return plain(argument(fromInput("blob", hex)));
+  const number = numberOf(typed.trim());
+  const isNumeric = type === "integer" || type === "real";
+  if (number === undefined && (isNumeric || /^\s*[-+]?[\d.]+,[\d.,]+\s*$/.test(typed)))
+    throw new Error(`Enter a number for ${name}, such as 12000 or 1.5. To find text, choose contains.`);
+  if (isNumeric) return plain(number);
+  if (operator === "=") return { sql: `${value} IN (?, ?)`, args: [number ?? typed, typed] };
+  if (operator === "≠") return { sql: `(${value} IS NOT ? AND ${value} IS NOT ?)`, args: [number ?? typed, typed] };
+  // Such a column may hold dates as text, which SQLite ranks above every number. The `+` keeps the argument text.
+  const sql = `iif(typeof(${value}) = 'text', +${value} ${comparison} ?, ${value} ${comparison} ?)`;
+  return { sql, args: [typed, number ?? null] };
 }
 
 /** @param {View} view @param {import("./schema.js").Table} table */
@@ -62,7 +87,7 @@ export function selection(view, table) {
     const rest = `${from} ${order} LIMIT ? OFFSET ?`;
     const key = table.key.map(column).join(", ");
     const sql = key ? `FROM ${aliased(table)} WHERE (${key}) IN (SELECT ${key} ${rest}) ${order}` : rest;
-    return { sql, args: [...args, limit, offset] };
+    return { sql, args: [...args, limit, offset], at: table.at };
   }
   return { from, args, order, sort, range };
 }

@@ -3,7 +3,7 @@
 /** A comment, a quoted text or name, a word, or any other character. A doubled quote reads as two tokens. */
 const TOKEN = /--[^\n]*|\/\*.*?(?:\*\/|$)|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|[\w$\x80-\ufefe]+|\S/gs;
 
-/** @typedef {{ sql: string, isRead: boolean, warning: string | undefined }} Statement */
+/** @typedef {{ sql: string, isRead: boolean, warning: string | undefined, verb: string, nth: number }} Statement */
 
 /** @param {string} script @returns {Statement[]} */
 export function statementsOf(script) {
@@ -13,7 +13,8 @@ export function statementsOf(script) {
   let words = [];
   let [start, end, depth] = [0, 0, 0];
   function finish() {
-    if (words.length) statements.push({ sql: script.slice(start, end), ...classify(words) });
+    if (words.length)
+      statements.push({ sql: script.slice(start, end), nth: statements.length + 1, ...classify(words) });
     [words, depth] = [[], 0];
   }
   for (const { 0: token, index } of script.matchAll(TOKEN)) {
@@ -32,6 +33,17 @@ export function statementsOf(script) {
   }
   finish();
   return statements;
+}
+
+/** Drops a `BEGIN` and `COMMIT` around a script, which is one transaction anyway. @param {Statement[]} statements */
+export function withoutTransaction(statements) {
+  const isWrapped = statements[0]?.verb === "BEGIN" && ["COMMIT", "END"].includes(statements.at(-1)?.verb ?? "");
+  const inner = isWrapped ? statements.slice(1, -1) : statements;
+  if (inner.some(({ verb }) => ["BEGIN", "COMMIT", "END", "ROLLBACK"].includes(verb)))
+    throw new Error(
+      "A script is one transaction, so it takes BEGIN and COMMIT only around all of it. Nothing was run.",
+    );
+  return inner;
 }
 
 /** @param {string[]} all */
@@ -55,5 +67,9 @@ function classify(all) {
     INSERT: (has("OR", "REPLACE") || has("DO", "UPDATE")) && overwrites,
   };
   const isRead = ["SELECT", "VALUES", "EXPLAIN"].includes(verb) || (verb === "PRAGMA" && !words.includes("="));
-  return { isRead, warning: warnings[verb] || undefined };
+  return {
+    isRead,
+    warning: warnings[verb] || undefined,
+    verb: words.includes("TO") && verb === "ROLLBACK" ? "" : verb,
+  };
 }

@@ -1,6 +1,8 @@
 // The Files page: lists and uploads files.
 import {
+  ApiError,
   ago,
+  allowCancel,
   badge,
   button,
   can,
@@ -15,6 +17,7 @@ import {
   header,
   input,
   link,
+  meter,
   table,
   toast,
 } from "../../ui.js";
@@ -98,24 +101,39 @@ function upload(view) {
   const chooser = h("input", { type: "file", multiple: true, required: true });
   const progress = h("div.muted", { role: "status" });
   const fields = [
-    field("Files", chooser, "Up to 1 GiB each. Uploading content that is already stored renames that file."),
+    field("Files", chooser, "Up to 1 GiB each. The same contents cannot be stored under two names."),
     field("Name prefix", input("folder", { placeholder: "avatars/" }), "Optional."),
     progress,
   ];
-  return formDialog("Upload files", fields, "Upload", async ({ folder }) => {
+  /** @param {Record<string, string>} values @param {AbortSignal} closed */
+  async function send({ folder }, closed) {
     const selected = [...(chooser.files ?? [])];
     const invalid = selected.find((file) => file.size > 2 ** 30 || new Blob([folder, file.name]).size > 255);
     if (invalid)
       throw new Error(`${invalid.name}: a file may have 1 GiB, and its name 255 bytes. Nothing was uploaded.`);
+    const duplicates = [];
     for (const [at, file] of selected.entries()) {
-      fill(progress, `Uploaded ${at} of ${format.plural(selected.length, "file")}.`);
+      const count = `Uploaded ${at - duplicates.length} of ${format.plural(selected.length, "file")}.`;
+      /** @param {number} fraction */
+      function onProgress(fraction) {
+        fill(progress, count, meter(fraction, file.name));
+        // After the last byte, the node stores the file even without its client.
+        allowCancel(progress, fraction < 1);
+      }
+      onProgress(0);
       const body = new FormData();
       body.append("file", file);
-      /** @type {Schemas["Uploaded"]} */
-      const { cid, name } = await (await view.api.send("POST", "/v1/storage/upload", { body })).json();
-      // Restores the full name through `pin`, because a multipart upload loses its slashes and quotes.
-      if (name !== folder + file.name) await view.api.post("/v1/storage/pin", {}, { cid, name: folder + file.name });
+      const params = { name: folder + file.name, keep_name: 1 };
+      try {
+        await view.api.until(closed).send("POST", "/v1/storage/upload", { params, body, onProgress });
+      } catch (error) {
+        if (!(error instanceof ApiError && error.code === "CONFLICT")) throw error;
+        duplicates.push(`${file.name}: ${error.message}`);
+      }
     }
+    fill(progress, `Uploaded ${selected.length - duplicates.length} of ${format.plural(selected.length, "file")}.`);
+    if (duplicates.length) throw new Error(duplicates.join("\n"));
     toast(`Uploaded ${format.plural(selected.length, "file")}`);
-  });
+  }
+  return formDialog("Upload files", fields, "Upload", send);
 }

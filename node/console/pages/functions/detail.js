@@ -1,10 +1,26 @@
 // One function. Without a name, the function that was deployed last.
-import { ago, button, can, confirm, fill, filters, h, header, input, link, region, tabs, text } from "../../ui.js";
+import {
+  ago,
+  button,
+  can,
+  confirm,
+  fill,
+  filters,
+  h,
+  header,
+  input,
+  link,
+  region,
+  staleNotice,
+  tabs,
+  text,
+} from "../../ui.js";
 import { commonFilters, filterOf, neverInvoked, noMatch } from "../logs/index.js";
 import { stream } from "../logs/stream.js";
 import { RESTART_NOTE, trafficCharts } from "../overview/traffic.js";
+import { breakerNotice } from "../queues/index.js";
 import { canaryCard } from "./canary.js";
-import { badges, noFunctions } from "./index.js";
+import { badges, chooseFunction, noFunctions } from "./index.js";
 import { invokeTab } from "./invoke.js";
 import { settingsTab } from "./settings.js";
 import { triggersTab } from "./triggers.js";
@@ -32,10 +48,20 @@ function invocationsTab(view, name) {
   const charts = region(view, async () => trafficCharts(await view.api.get("/v1/stats", { function: name })), 5000);
   const version = input("version", { type: "number", min: 1, placeholder: "Version", "aria-label": "Version" });
   return [
+    breaker(view, name),
     h("div.optional", charts, h("small.muted", RESTART_NOTE)),
     filters(view, [commonFilters(), version], list.restart),
     list,
   ];
+}
+
+/** Shows a notice while the function's circuit breaker is open. @param {View} view @param {string} name */
+function breaker(view, name) {
+  async function load() {
+    const { queues } = await view.api.get("/v1/queues");
+    return queues.filter((queue) => queue.function === name && queue.breaker_open).map(breakerNotice);
+  }
+  return region(view, load, 5000);
 }
 
 /** @param {View} view @param {Version} version */
@@ -55,6 +81,8 @@ function actions(view, { name, status }) {
 /** @param {View} view */
 export default async function detail(view) {
   const name = view.query.get("name");
+  const parent = /** @type {[string, string]} */ (["Functions", link("functions")]);
+  if (!can("read", "deploy")) return name ? [header(name, { parent }), invokeTab(view, name)] : chooseFunction(view);
   if (!name) return latest(view);
   const load = () => view.api.get("/v1/functions/{function}", { function: name, settings: 1, urls: 1 });
   let version = await load();
@@ -72,7 +100,7 @@ export default async function detail(view) {
     versions: () => versionsTab(view, name),
     triggers: () => triggersTab(view, name),
     settings: () => settingsTab(version),
-    invoke: () => invokeTab(view, version),
+    invoke: () => invokeTab(view, name, version.is_public),
   }[current];
   const heading = () => {
     const about = [
@@ -81,7 +109,7 @@ export default async function detail(view) {
       version.deployed_by && [" with the key “", text(version.deployed_by, 60), "”"],
     ];
     return header(name, {
-      parent: ["Functions", link("functions")],
+      parent,
       about,
       badges: badges(version),
       actions: actions(view, version),
@@ -91,10 +119,17 @@ export default async function detail(view) {
   let canary = newCanary();
   const [top, body] = [h("div.stack", heading(), urlList(version), canary), h("div.stack", tab())];
 
+  const page = h("div.stack", top, element, body);
+  let loadedAt = Date.now();
+
   // Polls the function, so that the page updates after a deploy or a status change.
   view.every(3000, async () => {
     const before = version;
-    version = await load().catch(() => before);
+    const loaded = await load().catch((/** @type {Error} */ error) => error);
+    page.querySelector(":scope > .stale-notice")?.remove();
+    if (loaded instanceof Error) return page.prepend(staleNotice(loadedAt, loaded));
+    version = loaded;
+    loadedAt = Date.now();
     const isSame = version.version === before.version && version.canary_version === before.canary_version;
     const hasSameUrls = JSON.stringify(version.urls) === JSON.stringify(before.urls);
     if (isSame && hasSameUrls && version.status === before.status)
@@ -103,5 +138,5 @@ export default async function detail(view) {
     fill(top, heading(), urlList(version), canary);
     if (current === "versions" || current === "settings") fill(body, tab());
   });
-  return [top, element, body];
+  return page;
 }

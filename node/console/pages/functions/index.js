@@ -1,5 +1,21 @@
 // The list of functions.
-import { ago, badge, code, empty, fill, format, h, header, link, silentNodes, table } from "../../ui.js";
+import {
+  ago,
+  badge,
+  can,
+  code,
+  empty,
+  field,
+  fill,
+  form,
+  format,
+  h,
+  header,
+  input,
+  link,
+  silentNodes,
+  table,
+} from "../../ui.js";
 import { canOpen, openLink, urlsOf } from "./urls.js";
 
 /** @typedef {Schemas["FunctionInfo"]} Version */
@@ -31,8 +47,20 @@ const measure = (title, value, show, extraClass = "") => ({
   sort: ({ calls }) => (calls?.count ? value(calls) : -1),
 });
 
+/** For a key that may invoke functions, but not list them. @param {View} view */
+export function chooseFunction(view) {
+  const name = field(
+    "Function",
+    input("name", { required: true }),
+    "This API key can invoke functions, but not list them.",
+  );
+  const chooser = form(name, "Open function", ({ name }) => view.go(link("function", { name })));
+  return [header("Functions"), h("div.card.padded", chooser)];
+}
+
 /** @param {View} view */
 export default function functions(view) {
+  if (!can("read", "deploy")) return chooseFunction(view);
   const notes = h("div");
   async function load() {
     const list = await view.api.get("/v1/functions", { calls: 1, urls: 1 });

@@ -12,14 +12,16 @@ import {
   h,
   input,
   link,
+  loading,
+  memory,
+  messageOf,
+  namespace,
+  notice,
   parseJson,
   select,
   textarea,
   toJson,
 } from "../../ui.js";
-
-/** The last input for each function. It is in memory only, since it may be sensitive. @type {Map<string, string>} */
-const inputs = new Map();
 
 const METHODS = ["POST", "GET", "PUT", "PATCH", "DELETE"];
 
@@ -45,14 +47,21 @@ export function readable(body) {
   }
 }
 
-/** @param {View} view @param {Schemas["FunctionInfo"]} version */
-export function invokeTab(view, { id, name, namespace, is_public }) {
+/** @param {View} view @param {string} name @param {boolean} [isPublic] */
+export function invokeTab(view, name, isPublic) {
+  const base = `/v1/invoke/${namespace()}/${encodeURIComponent(name)}`;
   const result = h("div.stack", { "aria-live": "polite" }, h("p.muted", "The response appears here."));
 
   /** @param {Record<string, string>} values */
-  async function invoke({ input: body, method, path, headers: lines, user }) {
-    inputs.set(id, body);
-    const base = `/v1/invoke/${namespace}/${name}`;
+  async function invoke(values) {
+    fill(result, loading());
+    fill(result, await send(values).catch((error) => notice("bad", messageOf(error))));
+    result.scrollIntoView({ block: "nearest" });
+  }
+
+  /** @param {Record<string, string>} values */
+  async function send({ input: body, method, path, headers: lines, user }) {
+    memory.set(`input:${name}`, body);
     const target = new URL(base + (/^([/?]|$)/.test(path) ? path : `/${path}`), location.origin);
     // With `..`, the request would take the console's credential to another route.
     if (!`${target.pathname}/`.startsWith(`${base}/`)) throw new Error("The path leaves the function.");
@@ -62,8 +71,11 @@ export function invokeTab(view, { id, name, namespace, is_public }) {
       headers.authorization = `Bearer ${token.access_token}`;
     }
     headers.authorization ??= `Bearer ${credential("key")}`;
-    // The API client would repeat a GET, which may have effects here.
-    const response = await fetch(target, { method, headers, body: method === "GET" ? undefined : body });
+    view.signal.throwIfAborted();
+    // Not through the API client, which would take the function's errors for the node's.
+    const response = await fetch(target, { method, headers, body: method === "GET" ? undefined : body }).catch(() => {
+      throw new Error("There was no response, or a redirect to another site. The function may have run.");
+    });
     const [request, millis] = ["x-request-id", "x-duration-ms"].map((header) => response.headers.get(header));
     const status = h(
       "div.row",
@@ -71,21 +83,18 @@ export function invokeTab(view, { id, name, namespace, is_public }) {
       millis && h("span.muted", format.duration(Number(millis))),
       can("read") && h("a", { href: link("invocation", { request }) }, "Log and trace"),
     );
-    fill(result, status, code(readable(await response.text())));
+    return [status, code(readable(await response.text()))];
   }
 
-  const area = textarea("input", inputs.get(id) ?? "{}", { rows: 10 });
+  const area = textarea("input", memory.get(`input:${name}`) ?? "{}", { rows: 10 });
   const fields = [
     field("Method", select("method", Object.fromEntries(METHODS.map((it) => [it, it])))),
     field("Path", input("path", { placeholder: "/orders?limit=10" })),
     field("Headers", textarea("headers", "Content-Type: application/json", { rows: 2 }), "One on each line."),
-    field("User", input("user"), "An end user to call as. Without one, the API key is the caller."),
+    can("admin") && field("User", input("user"), "An end user to call as. Without one, the API key is the caller."),
     field("Input", area, "The body of the request. Ctrl+Enter sends it."),
   ];
-  const access = `${is_public ? "Anyone" : "A caller with an API key or a token"} can invoke it at `;
-  const request = [
-    form(fields, "Invoke", invoke),
-    h("small.muted", access, h("code", `/v1/invoke/${namespace}/${name}`)),
-  ];
+  const access = `${isPublic ? "Anyone" : "A caller with an API key or a token"} can invoke it at `;
+  const request = [form(fields, "Invoke", invoke), h("small.muted", access, h("code", base))];
   return h("div.columns", card("Request", request), card("Response", result));
 }

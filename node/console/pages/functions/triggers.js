@@ -91,9 +91,14 @@ export function triggersTab(view, name) {
         title: "Actions",
         class: "actions",
         cell: (row) => [
-          row.kind === "cron" && button("Run now", () => run(row), { kind: "small", disabled: !row.enabled }),
+          row.kind === "cron" &&
+            button("Run now", () => run(row), {
+              kind: "small",
+              disabled: !row.enabled,
+              label: `Run now: ${sourceOf(row)}`,
+            }),
           " ",
-          button("Remove", () => remove(row), { kind: "small danger" }),
+          button("Remove", () => remove(row), { kind: "small danger", label: `Remove ${sourceOf(row)}` }),
         ],
       },
     ],

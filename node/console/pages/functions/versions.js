@@ -1,11 +1,11 @@
 // A function's versions, what each changed, and rollback.
-import { ago, badge, button, can, confirm, empty, h, link, table, text, toast } from "../../ui.js";
+import { ago, badge, button, can, checkbox, confirm, empty, h, link, table, text, toast } from "../../ui.js";
 import { settingsOf } from "./settings.js";
 
 /** @typedef {Schemas["FunctionInfo"]} Version */
 
 /** Newest first. @param {View} view @param {string} name */
-async function allVersions(view, name) {
+export async function allVersions(view, name) {
   const { versions } = await view.api.get("/v1/functions/{function}/versions", { function: name, settings: 1 });
   return versions.filter(({ status }) => status !== "deleted");
 }
@@ -13,8 +13,24 @@ async function allVersions(view, name) {
 /** False for a running or aborted canary. @param {Version} version */
 const isReleased = ({ canary }) => !canary || canary.state === "promoted";
 
-/** The current version, then the targets of a rollback. @param {View} view @param {string} name */
-export const existingVersions = async (view, name) => (await allVersions(view, name)).filter(isReleased);
+/** @param {Version[]} all newest first */
+export const currentOf = (all) => all.find(isReleased);
+
+/** @param {Version[]} all */
+export const canaryOf = (all) => all.find(({ canary }) => canary?.state === "running");
+
+/**
+ * The version before the current one. As in `orama function rollback`, a copy counts as the version that it copies, so
+ * that the version which was rolled back is not offered again.
+ * @param {Version[]} all newest first
+ */
+export function previousOf(all) {
+  let live = currentOf(all)?.version ?? 0;
+  for (const item of all.filter(isReleased)) {
+    if (item.version < live) return item;
+    if (item.version === live) live = item.rolled_back_from ?? live;
+  }
+}
 
 /**
  * The differences between two versions. Like `orama function versions`, it hides the values of environment variables.
@@ -36,18 +52,29 @@ function changes(before, after) {
 /** @param {View} view @param {Version} current @param {Version} target */
 export async function rollBack(view, current, target) {
   const { name, version } = target;
+  const isDisabled = current.status !== "active";
+  const accessOf = (/** @type {Version} */ item) => String([item.is_public, item.is_internal, item.invocable_by]);
   const consequence = h(
     "div.stack",
     h(
       "p",
       `A copy of version ${version} becomes the current version, and its triggers are restored. `,
+      isDisabled && "The function stays disabled. ",
       `Your database and files stay as they are. Differences from version ${current.version}:`,
     ),
     changes(current, target),
+    accessOf(current) !== accessOf(target) &&
+      checkbox("widen", "Allow it to admit callers whom the current version rejects"),
   );
-  const action = () => view.api.post("/v1/functions/{function}/rollback", { function: name }, { version });
+  /** @param {Record<string, string>} values */
+  async function action({ widen }) {
+    const body = { version, if_version: current.version, widen_access: !!widen };
+    const { triggers } = await view.api.post("/v1/functions/{function}/rollback", { function: name }, body);
+    toast(`${name} ${isDisabled ? "is still disabled, with" : "now runs"} a copy of version ${version}`);
+    if (triggers?.back.length) toast(`These triggers are back: ${triggers.back.join(", ")}`, "warn");
+    if (triggers?.gone.length) toast(`These triggers are gone: ${triggers.gone.join(", ")}`, "warn");
+  }
   if (!(await confirm("Roll back", name, consequence, action))) return;
-  toast(`${name} now runs a copy of version ${version}`);
   view.go(link("function", { name, tab: "versions" }));
 }
 
@@ -56,7 +83,7 @@ export function versionsTab(view, name) {
   async function load() {
     const all = await allVersions(view, name);
     const [current] = all.filter(isReleased);
-    const hasCanary = all.some(({ canary }) => canary?.state === "running");
+    const hasCanary = !!canaryOf(all);
     return all.map((item, at) => ({ item, before: all.slice(at + 1).find(isReleased), current, hasCanary }));
   }
   return table(view, {

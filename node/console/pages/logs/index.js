@@ -48,7 +48,11 @@ const DURATIONS = {
 
 /** The filter controls that the Logs page and a function's page both use. */
 export const commonFilters = () => [
-  input("text", { type: "search", placeholder: "Search logs and errors", "aria-label": "Search logs and errors" }),
+  input("text", {
+    type: "search",
+    placeholder: "Search logs, errors, IDs",
+    "aria-label": "Search logs, errors and request IDs",
+  }),
   select("status", STATUSES, "", { "aria-label": "Status" }),
   select("method", Object.fromEntries(METHODS), "", { "aria-label": "HTTP method" }),
   input("path", { placeholder: "Path prefix", "aria-label": "Path prefix" }),

@@ -11,13 +11,15 @@ import {
   h,
   header,
   link,
+  messageOf,
   notice,
   silentNodes,
   text,
   toast,
 } from "../../ui.js";
 import { findObject } from "../durable-objects/find.js";
-import { existingVersions, rollBack } from "../functions/versions.js";
+import { allVersions, canaryOf, currentOf, previousOf, rollBack } from "../functions/versions.js";
+import { failedBatch } from "../queues/batch.js";
 import { logLine, requestLine, returned5xx, statusBadge } from "./lines.js";
 import { timeSplit } from "./timing.js";
 import { millis, waterfall } from "./waterfall.js";
@@ -40,11 +42,21 @@ async function deadLetterOf(view, last) {
  * @param {View} view @param {Invocation} record @param {Invocation} last
  */
 async function remedies(view, record, last) {
-  // Errors are ignored, so that the logs of a deleted function can still be shown.
-  const [[current, previous], deadLetter] = await Promise.all([
-    existingVersions(view, record.function).catch(() => []),
-    deadLetterOf(view, last).catch(() => undefined),
+  /** @type {Child[]} */
+  const problems = [];
+  /** The log is shown even without these details. A deleted function has no versions. @param {{ status?: number }} error */
+  const without = (error) =>
+    void (error.status === 404 || problems.push(notice("warn", `Some details are missing: ${messageOf(error)}`)));
+  const [versions = [], found] = await Promise.all([
+    allVersions(view, record.function).catch(without),
+    deadLetterOf(view, last).catch(without),
   ]);
+  const isBatch = record.trigger_type === "queue";
+  const deadLetter = isBatch ? undefined : found;
+  const current = currentOf(versions);
+  const previous = previousOf(versions);
+  const canary = canaryOf(versions);
+  const own = versions.find(({ version }) => version === record.version);
   const event = { function: record.function, event: record.request_id };
   async function retry() {
     const action = () => view.api.post("/v1/functions/{function}/dead-letters/{event}/retry", event);
@@ -57,9 +69,10 @@ async function remedies(view, record, last) {
   const actions = [
     isCurrent &&
       previous &&
+      !canary &&
       can("deploy") &&
       button(`Roll back to v${previous.version}`, () => rollBack(view, current, previous), { icon: "undo" }),
-    deadLetter && can("admin") && button("Retry event", retry, { icon: "retry", kind: "primary" }),
+    deadLetter && current && can("admin") && button("Retry event", retry, { icon: "retry", kind: "primary" }),
     record.trigger_type === "workflow" &&
       h("a.button", { href: link("workflows", { function: record.function }) }, "Open the runs"),
     current &&
@@ -70,13 +83,26 @@ async function remedies(view, record, last) {
   const inputLink = h("a", { href: link("queues", event) }, "See its input");
   const advice = [
     last.status === "success" && !returned5xx(last) && "A later attempt succeeded. ",
-    current && !isCurrent && `Version ${record.version} has been replaced by version ${current.version}. `,
+    own === canary && canary && `Version ${record.version} is a running canary. The function's page can abort it. `,
+    own?.canary?.state === "aborted" && `Version ${record.version} was a canary, which has been aborted. `,
+    isCurrent && canary && `To roll back, first abort the canary, version ${canary.version}. `,
+    current &&
+      current.version > record.version &&
+      own?.canary?.state !== "aborted" &&
+      `Version ${record.version} has been replaced by version ${current.version}. `,
     deadLetter && [
       `After ${format.plural(deadLetter.attempts, "attempt")}, the event is kept as a dead letter. `,
       inputLink,
     ],
   ];
-  return { actions, advice: advice.some(Boolean) && notice("info", advice) };
+  return {
+    actions,
+    advice: [
+      problems,
+      advice.some(Boolean) && notice("info", advice),
+      isBatch && failedBatch(view, record.function, found),
+    ],
+  };
 }
 
 /** A link to the Durable Object that ran the invocation, if one did. @param {View} view @param {Invocation} record */
@@ -91,7 +117,7 @@ async function objectLink(view, record) {
 
 /** @param {View} view */
 export default async function invocation(view) {
-  const [request, id] = [view.query.get("request") ?? "", view.query.get("id")];
+  const [request, id] = [view.query.get("request")?.trim() ?? "", view.query.get("id")];
   const parent = /** @type {[string, string]} */ (["Logs", link("logs")]);
   const [byRequest, trace] = await Promise.all([
     request ? view.api.get("/v1/logs", { request_id: request, limit: 500 }) : undefined,

@@ -13,6 +13,7 @@ import {
   loading,
   pager,
   silentNodes,
+  staleNotice,
   text,
 } from "../../ui.js";
 import { line, logLine, requestLine, statusBadge } from "./lines.js";
@@ -54,7 +55,9 @@ function row(record, searchText) {
     h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, attempt, origin),
     h("small.muted", queued, format.duration(record.duration_ms)),
   );
-  const visibleLines = record.wasm_logs.filter((entry) => entry.message.includes(searchText)).slice(-LINES_SHOWN);
+  const visibleLines = record.wasm_logs
+    .filter((entry) => searchText === record.request_id || entry.message.includes(searchText))
+    .slice(-LINES_SHOWN);
   const hidden = record.wasm_logs.length - visibleLines.length;
   const [error] = record.error_message.split("\n");
   const isLogged = visibleLines.some(({ level, message }) => level === "error" && message && error.endsWith(message));
@@ -85,7 +88,8 @@ export function stream(view, filter, nothing) {
     const query = { ...filter(), ...recent, limit: LIMIT, before: view.query.get("before") };
     const page = await view.api.get("/v1/logs", query).catch((/** @type {Error} */ error) => error);
     if (pollId !== latest || view.signal.aborted) return;
-    if (page instanceof Error) return fill(isLoaded ? notes : list, errorState(page, reload));
+    if (page instanceof Error)
+      return isLoaded ? fill(notes, staleNotice(polledAt, page)) : fill(list, errorState(page, reload));
     fill(notes, silentNodes(page.silent));
     const knownIds = new Set(rows.map(({ id }) => id));
     const added = page.invocations.filter(({ id }) => !knownIds.has(id));

@@ -107,8 +107,8 @@ function usageTable(view) {
 function create(view) {
   const fields = field("Name", input("name", { required: true }), "Lower-case letters, digits and hyphens.");
   return formDialog("Create a namespace", fields, "Create namespace", async ({ name }) => {
-    const { api_key } = await view.api.post("/v1/admin/namespaces", {}, { name: name.trim() });
-    showNewKey(api_key, `Namespace ${name.trim()} was created`).addEventListener("close", view.reload);
+    const { api_key } = await view.api.post("/v1/admin/namespaces", {}, { name });
+    showNewKey(api_key, `Namespace ${name} was created`).addEventListener("close", view.reload);
   });
 }
 

@@ -10,7 +10,6 @@ import {
   fill,
   filters,
   format,
-  formDialog,
   h,
   header,
   input,
@@ -21,44 +20,48 @@ import {
   toast,
 } from "../../ui.js";
 import { readable } from "../functions/invoke.js";
+import { move } from "./move.js";
 
 const PAGE_ROWS = 50;
-const MOVES = {
-  retry: { verb: "Retry", done: "queued again", effect: "will be delivered to the function's current version" },
-  discard: { verb: "Discard", done: "discarded", effect: "will be deleted permanently" },
-};
+const ERROR_CHARS = 160;
 
 /** The cause of an error, without the words that every error of a function starts with. @param {string} error */
 const cause = (error) =>
   error.split("\n")[0].replace(/^execution error for function .*?\): (the function exited with code \d+: )?/, "");
 
+/** An error's cause, and the match if the search found its text elsewhere. @param {string} error @param {string} term */
+function errorCell(error, term) {
+  const at = error.indexOf(term);
+  const isHidden = at >= 0 && !cause(error).slice(0, ERROR_CHARS).includes(term);
+  const around = (/** @type {number} */ from, /** @type {number} */ to) => text(error.slice(from, to).toWellFormed());
+  const end = at + term.length;
+  return [
+    text(cause(error), ERROR_CHARS),
+    isHidden &&
+      h("div.muted", "…", around(Math.max(at - 40, 0), at), h("strong", text(term)), around(end, end + 40), "…"),
+  ];
+}
+
 /** @param {View} view @param {string} name */
 export function deadLetters(view, name) {
-  /** @param {keyof typeof MOVES} kind @param {Schemas["DeadLetterChoice"]} choice */
-  async function move(kind, choice) {
-    const { verb, done, effect } = MOVES[kind];
-    async function action() {
-      const { count } = await view.api.post(
-        `/v1/functions/{function}/dead-letters/${kind}-chosen`,
-        { function: name },
-        choice,
-      );
-      toast(`${format.plural(count, "dead letter")} ${done}`);
-    }
-    const [label, target] = choice.event_id ? ["event", choice.event_id] : ["dead letters of", name];
-    const matching = choice.error && [" whose error contains ", h("code", text(choice.error))];
-    const fields = h("p.muted", choice.event_id ? "The event" : ["Every dead letter", matching], ` ${effect}.`);
-    const title = [`${verb} ${label} `, h("code", text(target)), "?"];
-    const isDone = await formDialog(title, fields, verb, action, { danger: kind === "discard" });
-    if (isDone) await (choice.event_id ? list.reload() : list.restart());
+  const term = () => view.query.get("error") ?? "";
+
+  /** @param {import("./move.js").Move} kind @param {Schemas["DeadLetterChoice"]} choice */
+  async function moveAndReload(kind, choice) {
+    const isDone = await move(view, name, kind, choice);
+    // A failed move may have moved some, or shows that the list is old.
+    await (choice.event_id ? list.reload() : list.restart());
     return isDone;
   }
 
-  /** @param {(kind: keyof typeof MOVES) => unknown} action */
-  const moveButtons = (action, suffix = "", size = "") =>
+  /** @param {(kind: import("./move.js").Move) => unknown} action @param {string} [event] for the buttons of its row */
+  const moveButtons = (action, suffix = "", event) =>
     can("admin") && [
-      button(`Retry${suffix}`, () => action("retry"), { kind: size }),
-      button(`Discard${suffix}`, () => action("discard"), { kind: `danger ${size}` }),
+      button(`Retry${suffix}`, () => action("retry"), event ? { kind: "small", label: `Retry ${event}` } : {}),
+      button(`Discard${suffix}`, () => action("discard"), {
+        kind: event ? "danger small" : "danger",
+        label: event && `Discard ${event}`,
+      }),
     ];
 
   /** @param {string} event */
@@ -85,8 +88,11 @@ export function deadLetters(view, name) {
       h("div.stack.tight", h("h3", inputTitle), code(letter.input_base64 ?? readable(letter.input ?? ""))),
       h(
         "div.row.buttons",
-        h("a.button", { href: link("invocation", { request: event }) }, "Logs and trace"),
-        moveButtons(async (kind) => (await move(kind, { event_id: event })) && element.close()),
+        // A batch is logged under the id of its first message.
+        letter.kind === "queue"
+          ? h("a.button", { href: link("function", { name, status: "failed" }) }, "Failed invocations")
+          : h("a.button", { href: link("invocation", { request: event }) }, "Logs and trace"),
+        moveButtons(async (kind) => (await moveAndReload(kind, { event_id: event })) && element.close()),
       ),
     ];
     const element = dialog("Dead letter", body, { wide: true });
@@ -97,26 +103,23 @@ export function deadLetters(view, name) {
   const list = table(view, {
     label: "Dead letters",
     async load(after) {
-      const error = view.query.get("error") || undefined;
-      const query = { function: name, error, after, limit: PAGE_ROWS };
+      const error = term() || undefined;
+      const query = { function: name, error, after, limit: PAGE_ROWS, count: error && 1 };
       const page = await view.api.get("/v1/functions/{function}/dead-letters", query);
       const rows = page.dead_letters;
-      if (!after && error === (view.query.get("error") || undefined)) {
-        // `until` excludes dead letters that arrive after the list was shown from bulk actions.
-        const until = new Date(Math.max(0, ...rows.map(({ failed_at }) => Date.parse(failed_at))) + 1).toISOString();
-        fill(
-          bulk,
-          rows.length > 0 && moveButtons((kind) => move(kind, { error, until }), error ? " matching" : " all"),
-        );
+      if (error === (term() || undefined)) {
+        const action = (/** @type {import("./move.js").Move} */ kind) => moveAndReload(kind, { error });
+        fill(bulk, rows.length > 0 && moveButtons(action, error ? " matching" : " all"));
+        const total = page.total == null ? "Dead letters" : format.plural(page.total, "dead letter");
+        fill(summary, total, page.matching && `, ${format.number(page.matching.count)} matching`);
       }
-      fill(summary, page.total == null ? "Dead letters" : format.plural(page.total, "dead letter"));
       const dropped = `Older dead letters were deleted to make room for new ones: ${format.number(page.dropped)}.`;
       fill(loss, page.dropped > 0 && notice("warn", dropped));
       return { rows, next: page.next };
     },
     refreshMillis: 5000,
     empty: () =>
-      view.query.get("error")
+      term()
         ? empty("No dead letters match", "Change or clear the search, which is case-sensitive.")
         : empty("No dead letters", "An event appears here when its last attempt fails."),
     columns: [
@@ -132,18 +135,23 @@ export function deadLetters(view, name) {
             ago(failed_at),
           ),
       },
-      { title: "Error", class: "wide", cell: ({ error }) => text(cause(error), 160) },
+      { title: "Error", class: "wide", cell: ({ error }) => errorCell(error, term()) },
       { title: "Source", class: "optional", cell: ({ topic, kind }) => text(topic ?? kind, 30) },
       { title: "Key", class: "optional", cell: ({ key }) => key && text(key, 30) },
       { title: "Attempts", class: "number optional", cell: ({ attempts }) => attempts },
       can("admin") && {
         title: "Actions",
         class: "actions",
-        cell: ({ event_id }) => moveButtons((kind) => move(kind, { event_id }), "", "small"),
+        cell: ({ event_id }) => moveButtons((kind) => moveAndReload(kind, { event_id }), "", event_id),
       },
     ],
   });
-  const search = input("error", { type: "search", placeholder: "Search errors", "aria-label": "Search errors" });
+  const search = input("error", {
+    class: "exact",
+    type: "search",
+    placeholder: "Search errors",
+    "aria-label": "Search errors",
+  });
   list.prepend(filters(view, search, list.restart));
   const event = view.query.get("event");
   if (event) show(event);

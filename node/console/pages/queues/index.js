@@ -28,6 +28,7 @@ export default function queues(view) {
         incomplete,
         truncated && notice("info", `Only the first ${format.number(queues.length)} queues are listed.`),
         queues.filter(({ usage = 0 }) => usage >= 0.5).map(fullQueueNotice),
+        queues.filter(({ breaker_open }) => breaker_open).map(breakerNotice),
       );
       return queues;
     },
@@ -71,4 +72,12 @@ const fullQueueNotice = ({ function: name, usage = 0 }) =>
     `The queue of ${name} is ${Math.min(Math.floor(usage * 100), 100)} % full. At the limit, publishers get 429. `,
     "Enable or repair the function, or discard its events: ",
     h("code", `orama function disable ${name} --discard`),
+  );
+
+/** @param {{ function: string }} queue */
+export const breakerNotice = ({ function: name }) =>
+  notice(
+    "warn",
+    `The circuit breaker of ${name} is open, because its events keep failing. They stay queued, and only single ones `,
+    "are tried, until one succeeds or you deploy.",
   );

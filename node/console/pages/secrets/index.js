@@ -2,6 +2,7 @@
 import {
   ago,
   button,
+  checkbox,
   code,
   confirm,
   empty,
@@ -23,13 +24,17 @@ export default function secrets(view) {
   /** @param {string} [existing] the secret to replace */
   async function set(existing) {
     const hint = existing ? "The current value cannot be recovered." : "It is stored encrypted, and never shown again.";
+    const value = textarea("value", "", { class: "masked", required: true, rows: 3, autocomplete: "off" });
+    const reveal = checkbox("reveal", "Show the value");
+    reveal.addEventListener("change", () => value.classList.toggle("masked"));
     const fields = [
       !existing && field("Name", input("name", { required: true, placeholder: "PAYMENT_KEY" })),
-      field("Value", textarea("value", "", { required: true, rows: 3, autocomplete: "off" }), hint),
+      field("Value", value, hint),
+      reveal,
     ];
     /** @param {Record<string, string>} values */
     async function save(values) {
-      const name = existing ?? values.name.trim();
+      const name = existing ?? values.name;
       if (!existing && (await view.api.get("/v1/functions/secrets")).secrets.includes(name))
         throw new Error(`${name} already exists. To change its value, choose Replace in the list.`);
       await view.api.put("/v1/functions/secrets", {}, { name, value: values.value });

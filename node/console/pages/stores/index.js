@@ -98,7 +98,12 @@ function keys(view, store) {
       },
     ],
   });
-  const search = input("prefix", { type: "search", placeholder: "Key starts with", "aria-label": "Key starts with" });
+  const search = input("prefix", {
+    class: "exact",
+    type: "search",
+    placeholder: "Key starts with",
+    "aria-label": "Key starts with",
+  });
   list.prepend(filters(view, search, list.restart));
   const { kind, name } = parseStore(store);
   return [header(exact(name), { about: kind, parent: ["KV and R2", link("stores")] }), list];

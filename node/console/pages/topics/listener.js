@@ -57,8 +57,7 @@ export function listener(view, topic) {
 
   /** Resolves when the connection is lost. */
   async function connect() {
-    // A browser does not say why a WebSocket failed. This request reports an invalid topic or a revoked key, and waits
-    // while the node is down.
+    // A browser does not say why a WebSocket failed. This request reports an invalid topic or a revoked key.
     await view.api.get("/v1/pubsub/presence", { topic });
     const socket = view.api.socket("/v1/pubsub/ws", { topic });
     socket.onmessage = receive;
@@ -69,7 +68,7 @@ export function listener(view, topic) {
   async function listen() {
     while (!view.signal.aborted) {
       await connect().catch((error) => {
-        if (error.status < 500 && error.status !== 429) throw error;
+        if (error.status && error.status < 500 && error.status !== 429) throw error;
       });
       fill(state, badge("Reconnecting: messages are missed", "warn"));
       await sleep(1000);

@@ -68,7 +68,7 @@ function timeline({ run, steps }) {
 }
 
 /** @param {View} view @param {Schemas["WorkflowRun"]} run @param {() => unknown} changed */
-function actions(view, { id, status, version, ended_at }, changed) {
+function actions(view, { id, function: name, status, version, ended_at }, changed) {
   /** @param {string} message @param {Promise<boolean>} confirmed */
   const report = async (message, confirmed) => (await confirmed) && (toast(message), changed());
   function signal() {
@@ -86,9 +86,11 @@ function actions(view, { id, status, version, ended_at }, changed) {
     const consequence = "It takes no further steps and cannot be retried. Finished steps are not undone.";
     return report("Run cancelled", confirm("Cancel run", id, consequence, action));
   }
-  function retry() {
-    const control = input("version", { type: "number", min: 1, required: true, value: version });
-    const fields = field("Version", control, "The run continues on this version, after its finished steps.");
+  async function retry() {
+    const current = (await view.api.get("/v1/functions/{function}", { function: name })).version;
+    const control = input("version", { type: "number", min: 1, required: true, value: current });
+    const hint = `The run continues on this version, after its finished steps. It failed on ${version}, and ${current} is current.`;
+    const fields = field("Version", control, hint);
     /** @param {Record<string, string>} values */
     const send = (values) => view.api.post("/v1/runs/{run}/retry", { run: id }, { version: Number(values.version) });
     return report("The run continues", formDialog("Retry the run", fields, "Retry run", send));

@@ -38,7 +38,7 @@ const SPLITTING: &str = r#"import('/console/pages/database/statements.js').then(
     });
 })"#;
 
-async fn run(page: &mut Console, sql: &str) {
+pub(super) async fn run(page: &mut Console, sql: &str) {
     page.enter("sql", sql).await;
     page.key("Enter", true).await;
 }
@@ -98,6 +98,10 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.press("Save row").await;
     page.sees("the note is now theirs").await;
     page.check().await;
+    page.press("Reload").await;
+    page.lacks("is now theirs").await;
+    page.enter("value:big", "9223372036854775807").await;
+    page.enter("value:data", "c0 ff ee").await;
     page.press("Save row").await;
     page.press("Edit row 3").await;
     page.enter("type:the note", "null").await;
@@ -220,7 +224,7 @@ async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
     page.check().await;
     page.press("Preview before").await;
     page.sees("1\t<b>lamp 1").await;
-    page.sees("The first 50 of 120 rows").await;
+    page.sees("120 rows").await;
     page.check().await;
     let preview = page.value("location.search").await;
 
@@ -234,6 +238,7 @@ async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
 
     let first_undo = page.value("location.search").await;
     page.press("Undo restore").await;
+    page.sees("The table returns").await;
     page.press("Undo restore").await;
     let has_moved = format!("location.search != {first_undo}");
     page.until(&has_moved, json!(true)).await;
@@ -243,6 +248,7 @@ async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
     page.visit(&format!("database{}", preview.as_str().unwrap()))
         .await;
     page.press("Restore database").await;
+    page.sees("All tables return").await;
     page.press("Restore database").await;
     page.sees("The database was restored").await;
     assert_eq!(db.value(counts, vec![]).await, "120 0");

@@ -223,13 +223,13 @@ async fn a_failure_is_traced_rolled_back_and_retried() {
     page.enter("source", "0 3 * * *").await;
     page.press("Add trigger").await;
     page.sees("0 3 * * *").await;
-    page.press("Run now").await;
+    page.press("Run now: 0 3 * * *").await;
     page.press("Run schedule").await;
     page.sees("The run succeeded").await;
     page.sees("tick of 0 3 * * *").await;
     page.check().await;
     page.press("Close").await;
-    page.press("Remove").await;
+    page.press("Remove orders").await;
     page.sees("Remove trigger orders?").await;
     page.press("Remove trigger").await;
     page.lacks("pubsub").await;

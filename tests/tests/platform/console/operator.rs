@@ -174,7 +174,8 @@ async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
     page.sees("n2 is active again").await;
 
     cluster.kill(2);
-    page.sees("orama cluster leave n3 --force").await;
+    page.sees("orama cluster leave n3").await;
+    page.lacks("--force").await;
     let state = "document.querySelectorAll('tbody tr')[2].querySelector('.badge').className";
     page.until(state, json!("bad badge")).await;
     page.resize(390).await;

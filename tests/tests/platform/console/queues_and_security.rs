@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 const ROWS: &str = "document.querySelectorAll('tbody tr').length";
 const MARKUP: &str = "<img src=x onerror=alert(1)> \u{202e}שלום";
 const MARKUP_SHOWN: &str = "<img src=x onerror=alert(1)> \\u202eשלום";
-const MAILER: &str = r#"import { env } from "orama";
+pub(super) const MAILER: &str = r#"import { env } from "orama";
 export default ({ error, padding }) => {
   if (env("MODE") === "works") return {};
   throw new Error(error + "y".repeat(padding));
 }"#;
 
 /// Queues an invocation that fails, and returns its dead letter.
-async fn dead_letter(shop: &Tenant, error: &str, padding: usize) -> Value {
+pub(super) async fn dead_letter(shop: &Tenant, error: &str, padding: usize) -> Value {
     let input = json!({"error": error, "padding": padding});
     let request = shop
         .request(Method::POST, "/v1/functions/mailer/invoke?async=1")
@@ -67,7 +67,7 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
     // A bulk action applies to the search results, but not to dead letters that arrive while its dialog is open.
     page.enter("error", "mailbox").await;
     page.press("Discard matching").await;
-    page.sees("Discard dead letters of mailer?").await;
+    page.sees("Discard 1 dead letter of mailer?").await;
     dead_letter(&shop, "mailbox locked", 0).await;
     page.press("Discard").await;
     page.sees("1 dead letter discarded").await;
@@ -90,6 +90,7 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
     page.visit(&url).await;
     page.sees("This event is no longer a dead letter").await;
     page.press("Retry all").await;
+    page.sees("Retry 2 dead letters").await;
     page.press("Retry").await;
     page.sees("2 dead letters queued again").await;
     page.sees("No dead letters").await;
@@ -124,6 +125,8 @@ async fn secrets_and_sign_in_settings_are_changed_and_audited() {
     page.press("Add secret").await;
     page.enter("name", "<b>bold</b>").await;
     page.enter("value", "line one\nswordfish").await;
+    let masking = "getComputedStyle(document.querySelector('[name=value]')).webkitTextSecurity";
+    assert_eq!(page.value(masking).await, "disc");
     page.expect_error("400");
     page.press("Save secret").await;
     page.sees("<b>bold</b>").await;
@@ -163,13 +166,16 @@ async fn secrets_and_sign_in_settings_are_changed_and_audited() {
     for (name, value) in [
         ("name", "corp"),
         ("issuer", url),
-        ("audience", "web-app"),
+        ("audience", " web-app "),
         ("jwks_uri", url),
     ] {
         page.enter(name, value).await;
     }
     page.press("Add provider").await;
     page.sees("aud: web-app").await;
+    let spaced = json!({"name": "b", "issuer": url, "audience": "web-app ", "jwks_uri": url});
+    let reply = shop.json(Method::PUT, "/v1/auth/issuers", &spaced).await;
+    assert!(reply.expect(400).text().contains("white space"));
     page.press("Edit").await;
     page.click("[name=enabled]").await;
     page.enter("domains", "a.example, b.example").await;

@@ -69,7 +69,7 @@ async fn runs_are_listed_signalled_retried_and_cancelled() {
 
     shop.deploy(order("works")).await;
     page.press("Retry run").await;
-    page.enter("version", "2").await;
+    page.sees("It failed on 1, and 2 is current").await;
     page.press("Retry run").await;
     page.sees(r#""delivered": "X1""#).await;
     page.press("Logs and trace").await;
@@ -85,4 +85,5 @@ async fn runs_are_listed_signalled_retried_and_cancelled() {
     page.check().await;
     let run = shop.get("/v1/runs/unwanted").await.expect(200).json();
     assert_eq!(run["run"]["status"], "cancelled");
+    assert_eq!(run["steps"][1]["status"], "cancelled");
 }
