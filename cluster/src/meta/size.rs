@@ -49,8 +49,8 @@ fn trigger_bytes(source: &TriggerSource) -> usize {
 
 fn is_rollback(command: &MetaCommand) -> bool {
     match command {
-        MetaCommand::DeployFunctionWith { deploy, .. } => is_rollback(deploy),
-        _ => matches!(command, MetaCommand::RollbackFunction { .. }),
+        MetaCommand::PublishTogether { versions, .. } => versions.iter().all(is_rollback),
+        _ => command.rolled_back().is_some(),
     }
 }
 
