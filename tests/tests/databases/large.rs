@@ -13,11 +13,15 @@ async fn fill(orama: &Orama) {
     orama
         .ok(&["db", "exec", "CREATE TABLE t(id INTEGER PRIMARY KEY, n)"])
         .await;
-    let rows = format!(
-        "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT {ROWS}) \
-         INSERT INTO t SELECT x, x * 7919 % 100003 FROM c"
-    );
-    orama.ok(&["db", "exec", &rows]).await;
+    // On a busy machine, one statement for all rows would exceed the timeout of a write.
+    const STEP: usize = 50_000;
+    for first in (1..=ROWS).step_by(STEP) {
+        let rows = format!(
+            "WITH RECURSIVE c(x) AS (SELECT {first} UNION ALL SELECT x + 1 FROM c LIMIT {STEP}) \
+             INSERT INTO t SELECT x, x * 7919 % 100003 FROM c"
+        );
+        orama.ok(&["db", "exec", &rows]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -32,8 +32,16 @@ async fn write_in_the_future(shop: &Tenant) -> Timestamp {
 /// Returns the time that undoes the restore.
 async fn restore(shop: &Tenant, at: Value) -> Value {
     let body = json!({"at": at});
-    let restored = shop.json(Method::POST, "/v1/rqlite/history/restore", &body);
-    restored.await.expect(200).json()["undo_at"].clone()
+    orama_tests::eventually(async || {
+        let path = "/v1/rqlite/history/restore";
+        let restored = shop.json(Method::POST, path, &body).await;
+        // A restore is rejected if the cluster's time jumps while it runs.
+        if restored.text().contains("clocks differ; nothing changed") {
+            return Err(restored.text().to_owned());
+        }
+        Ok(restored.expect(200).json()["undo_at"].clone())
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
