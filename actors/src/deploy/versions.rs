@@ -84,10 +84,7 @@ impl Deployer {
         };
         let mut options = options.with_origin(&origin);
         // During an upgrade, nodes of 0.3.23 would otherwise open the older versions.
-        if stable
-            .as_ref()
-            .is_some_and(|stable| stable.spec.options.private_versions)
-        {
+        if stable.is_some_and(|stable| stable.spec.options.private_versions) {
             options = options.with_private_versions();
         }
         let deploy = MetaCommand::DeployFunctionWith {

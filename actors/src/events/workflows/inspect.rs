@@ -138,7 +138,8 @@ impl Workflows {
         // Steps are read separately because a single query has a higher row limit than a batch.
         let sql = concat!(
             "SELECT name, kind, attempts, CASE WHEN status <> 'waiting' THEN status \
-             WHEN due NOT NULL THEN iif(?4, 'cancelled', status) WHEN ?2 THEN 'running' ELSE 'interrupted' END AS status, iif(is_shown, error, substr(error, 1, 100)) AS error, \
+             WHEN due NOT NULL THEN iif(?4, 'cancelled', status) WHEN ?2 THEN 'running' ELSE 'interrupted' END AS status, \
+             iif(is_shown, error, substr(error, 1, 100)) AS error, \
              iif(is_shown AND status = 'done', output, NULL) AS output_json, ",
             rfc3339!("started_at"),
             " AS started_at, ",

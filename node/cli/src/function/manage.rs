@@ -131,7 +131,7 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     };
     warn_of_runs(app, &client, &name).await;
     confirm(app, force, &question).await?;
-    // The answer to the question does not cover a deploy that came after it. A canary excludes other deploys.
+    // The confirmation does not cover a later deploy. During a canary, the node rejects other deploys anyway.
     let current = versions
         .last()
         .filter(|_| !force && !has_canary)
