@@ -5,14 +5,15 @@ package fn
 import (
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"unsafe"
 
 	"orama/fn/internal/scheduler"
 	"orama/fn/internal/turn"
 )
 
-// Keeps the buffers from malloc alive until they are taken.
-var allocations = map[uint32][]byte{}
+// Keeps the buffers from malloc alive until they are taken. That is nearly always the last one, at once.
+var allocations [][]byte
 
 // The allocator that the host calls for byte results.
 //
@@ -22,9 +23,8 @@ func malloc(size uint32) unsafe.Pointer {
 		return nil
 	}
 	memory := make([]byte, size)
-	start := unsafe.Pointer(unsafe.SliceData(memory))
-	allocations[uint32(uintptr(start))] = memory
-	return start
+	allocations = append(allocations, memory)
+	return unsafe.Pointer(unsafe.SliceData(memory))
 }
 
 func lockHost() hostLock {
@@ -39,10 +39,15 @@ func (hostLock) unlock() {
 
 // takeBuffer takes ownership of a byte result: pointer<<32 | length, or 0 for none.
 func takeBuffer(packed uint64) []byte {
-	start := uint32(packed >> 32)
-	memory := allocations[start]
-	delete(allocations, start)
-	return memory[:uint32(packed)]
+	if packed == 0 {
+		return nil
+	}
+	for i := len(allocations) - 1; ; i-- {
+		if memory := allocations[i]; uintptr(unsafe.Pointer(unsafe.SliceData(memory))) == uintptr(packed>>32) {
+			allocations = slices.Delete(allocations, i, i+1)
+			return memory[:uint32(packed)]
+		}
+	}
 }
 
 const (
