@@ -28,7 +28,7 @@ func withoutCron(handler http.Handler) http.HandlerFunc {
 }
 
 // tick fails unless the handler responds with success, so that the trigger's retries apply.
-func tick(ctx context.Context, handler http.Handler, body io.Reader) error {
+func tick(ctx context.Context, handler http.Handler, body io.Reader, length int64) error {
 	request, err := asRequest(ctx, fn.IncomingRequest{
 		Method:  http.MethodPost,
 		Host:    "localhost",
@@ -36,12 +36,10 @@ func tick(ctx context.Context, handler http.Handler, body io.Reader) error {
 		Headers: http.Header{"Content-Type": {"application/json"}},
 		Client:  "127.0.0.1",
 	})
-	if err == nil {
-		err = setBufferedBody(request, body)
-	}
 	if err != nil {
 		return err
 	}
+	setBody(request, body, length)
 	writer := newResponse(request, "")
 	writer.isDiscarded = true
 	handler.ServeHTTP(writer, request)

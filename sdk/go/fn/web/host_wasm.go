@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"orama/fn"
+	"orama/fn/internal/input"
 )
 
 //go:wasmimport env log_stdout
@@ -21,7 +22,11 @@ func serve(handler http.Handler) {
 	exits := !isMainGoroutine()
 	fn.RunReader(func(body io.Reader) ([]byte, error) {
 		logStdout()
-		return nil, invoke(handler, body)
+		length, err := input.Length()
+		if err != nil {
+			return nil, err
+		}
+		return nil, invoke(handler, body, length)
 	})
 	// Otherwise main, which waits for a signal or forever, would run into the timeout.
 	if exits {

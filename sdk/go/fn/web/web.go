@@ -12,7 +12,7 @@
 package web
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -22,7 +22,6 @@ import (
 	"strconv"
 
 	"orama/fn"
-	"orama/fn/internal/input"
 )
 
 // Serve passes each request to a handler. A nil handler means http.DefaultServeMux. Built natively, it listens on
@@ -34,14 +33,15 @@ func Serve(handler http.Handler) {
 	serve(handler)
 }
 
-// invoke handles the current invocation.
-func invoke(handler http.Handler, body io.Reader) error {
+// invoke handles the current invocation. length is that of the body, or -1 if it is still arriving.
+func invoke(handler http.Handler, body io.Reader, length int64) error {
+	currentBody = nil
 	incoming, isRequest := fn.Incoming()
 	trigger := fn.Trigger()
 	ctx, cancel := requestContext()
 	defer cancel()
 	if trigger == fn.TriggerCron {
-		return tick(ctx, handler, body)
+		return tick(ctx, handler, body, length)
 	} else if !isRequest || trigger == fn.TriggerWebSocket {
 		return fmt.Errorf("this function must be invoked by an HTTP request")
 	}
@@ -49,11 +49,7 @@ func invoke(handler http.Handler, body io.Reader) error {
 	if err != nil {
 		return fn.Fail(http.StatusBadRequest, "the path is not valid")
 	}
-	if input.IsStreamed() {
-		setStreamedBody(request, body)
-	} else if err := setBufferedBody(request, body); err != nil {
-		return fmt.Errorf("reading the input: %w", err)
-	}
+	setBody(request, body, length)
 	writer := newResponse(request, incoming.Prefix)
 	withoutCron(handler)(writer, request)
 	if request.MultipartForm != nil {
@@ -96,24 +92,32 @@ func asRequest(ctx context.Context, incoming fn.IncomingRequest) (*http.Request,
 	return request.WithContext(ctx), nil
 }
 
-func setBufferedBody(request *http.Request, body io.Reader) error {
-	// The header only saves growing the buffer. A compressed body has another length.
-	expected, _ := strconv.Atoi(request.Header.Get("Content-Length"))
-	content := bytes.NewBuffer(make([]byte, 0, min(max(expected, 0), wholeMax)+bytes.MinRead))
-	length, err := content.ReadFrom(body)
-	if length > 0 {
-		request.Body = io.NopCloser(bytes.NewReader(content.Bytes()))
-		request.ContentLength = length
+// requestBody reads the input of one invocation.
+type requestBody struct{ input io.Reader }
+
+// currentBody is the only one that may be read. An earlier request's would read the input of this invocation.
+var currentBody *requestBody
+
+func (b *requestBody) Read(into []byte) (int, error) {
+	if b != currentBody {
+		return 0, http.ErrBodyReadAfterClose
 	}
-	return err
+	return b.input.Read(into)
 }
 
-func setStreamedBody(request *http.Request, body io.Reader) {
-	length, err := strconv.ParseInt(request.Header.Get("Content-Length"), 10, 64)
-	if err != nil {
-		length = -1
+func (*requestBody) Close() error { return nil }
+
+func setBody(request *http.Request, body io.Reader, length int64) {
+	if length == 0 {
+		return
+	} else if length > 0 {
+		// Each read is a host call, so small ones share a buffer.
+		body = bufio.NewReaderSize(body, int(min(length, 4<<10)))
+	} else if declared, err := strconv.ParseInt(request.Header.Get("Content-Length"), 10, 64); err == nil {
+		length = declared
+	} else {
 		request.TransferEncoding = []string{"chunked"}
 	}
-	request.Body = io.NopCloser(body)
-	request.ContentLength = length
+	currentBody = &requestBody{body}
+	request.Body, request.ContentLength = currentBody, length
 }

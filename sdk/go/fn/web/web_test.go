@@ -9,6 +9,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"reflect"
+	"strings"
 	"testing"
 
 	"orama/fn"
@@ -146,4 +147,19 @@ func TestAReverseProxyAbortsWhenItsUpstreamBreaksOff(t *testing.T) {
 	}()
 	target, _ := url.Parse(upstream.URL)
 	throughAdapter(t, httputil.NewSingleHostReverseProxy(target), "", "/")
+}
+
+func TestAnEarlierRequestCannotReadALaterBody(t *testing.T) {
+	stdin := strings.NewReader("first")
+	earlier, later := &http.Request{}, &http.Request{}
+	setBody(earlier, stdin, stdin.Size())
+	stdin.Reset("second")
+	setBody(later, stdin, stdin.Size())
+
+	if leaked, err := io.ReadAll(earlier.Body); len(leaked) > 0 || err != http.ErrBodyReadAfterClose {
+		t.Errorf("the earlier request read %q, %v", leaked, err)
+	}
+	if body, err := io.ReadAll(later.Body); string(body) != "second" || err != nil || later.ContentLength != 6 {
+		t.Errorf("the later request read %q of %d bytes, %v", body, later.ContentLength, err)
+	}
 }

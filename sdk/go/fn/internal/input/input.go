@@ -25,9 +25,6 @@ func Open() io.Reader {
 	return reader{os.Stdin}
 }
 
-// IsStreamed reports whether the last call of Open returned a stream that other goroutines can run beside.
-func IsStreamed() bool { return streamed != nil }
-
 // SetDeadline limits the wait for a streamed input. Another input has arrived already.
 func SetDeadline(deadline time.Time) error {
 	if streamed == nil {

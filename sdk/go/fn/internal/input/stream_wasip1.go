@@ -12,6 +12,31 @@ import (
 //go:noescape
 func fdstatGet(descriptor uint32, stat unsafe.Pointer) uint32
 
+//go:wasmimport wasi_snapshot_preview1 poll_oneoff
+//go:noescape
+func pollOneoff(subscriptions, events unsafe.Pointer, count uint32, eventCount unsafe.Pointer) uint32
+
+// Length returns how many bytes of the input are unread, or -1 if it is a stream.
+func Length() (int64, error) {
+	if streamed != nil {
+		return -1, nil
+	}
+	// WASI's `subscription` to reading descriptor 0, and its `event`.
+	subscription := [6]uint64{1: 1}
+	var event struct {
+		_     uint64
+		errno uint16
+		bytes int64
+		_     uint64
+	}
+	var count uint32
+	errno := pollOneoff(unsafe.Pointer(&subscription), unsafe.Pointer(&event), 1, unsafe.Pointer(&count))
+	if errno |= uint32(event.errno); errno != 0 {
+		return 0, os.NewSyscallError("reading the input", syscall.Errno(errno))
+	}
+	return event.bytes, nil
+}
+
 // stream is stdin as a non-blocking file, which os.Stdin is not after a snapshot. It is kept for the life of the
 // instance, because its finalizer would close the descriptor.
 var stream *os.File
