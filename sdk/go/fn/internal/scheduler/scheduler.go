@@ -17,8 +17,8 @@ var Visit func(visit func(isReady, waitsForIO bool, wakesIn int64, stack []uintp
 // AnyWaitsForIO reports whether any goroutine waits for a descriptor.
 var AnyWaitsForIO func() bool
 
-// poll wakes the goroutines whose descriptors are ready.
-var poll func()
+// hasWork wakes the goroutines whose descriptors are ready. It reports whether one can run, or a timer is due.
+var hasWork func() bool
 
 // NeverYields turns Yield off.
 var NeverYields bool

@@ -28,8 +28,8 @@ func Yield() {
 		return
 	}
 	Restart()
-	if poll != nil {
-		poll()
+	if hasWork != nil && !hasWork() {
+		return
 	}
 	// The first may return before the goroutines of the timers that it has fired.
 	runtime.Gosched()
