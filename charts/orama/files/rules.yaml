@@ -24,7 +24,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          runbook_url: docs/operations/cluster.md#running-without-a-quorum
+          runbook_url: docs/operations/quorum-loss.md#symptoms
           summary: "A Raft group has no leader"
           description: >-
             Writes to the group wait or fail, but functions keep running. Most likely a quorum of its replicas
