@@ -1,6 +1,7 @@
 //! Host functions that set the status, headers and body of the HTTP response, and stream it.
 
 use std::collections::BTreeMap;
+use std::{fmt, iter};
 
 use bytes::Bytes;
 use orama_proto::host_error::HostError;
@@ -8,6 +9,8 @@ use orama_proto::http::{HEADERS_MAX, HttpHead};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::{KIB, OUTPUT_MAX_BYTES};
 use serde::Deserialize;
+use serde::de::value::SeqAccessDeserializer;
+use serde::de::{Deserializer, SeqAccess, Visitor};
 use wasmtime::Caller;
 
 use super::worker::KEEP_OPEN;
@@ -54,11 +57,29 @@ pub fn stream_length(head: &HttpHead, keeps_length: bool) -> Option<u64> {
 
 /// One value, or several for a header that comes more than once. So the headers that `http_fetch` returns can
 /// be passed on.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Values {
-    One(String),
-    Many(Vec<String>),
+struct Values(Vec<String>);
+
+/// Written by hand, because an untagged enum formats an error for each variant that it tries.
+impl<'de> Deserialize<'de> for Values {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Values {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string or a list of strings")
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Self, E> {
+        Ok(Self(vec![value.to_owned()]))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, values: A) -> Result<Self, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(values)).map(Self)
+    }
 }
 
 /// Returns 1 if the response was accepted.
@@ -146,13 +167,8 @@ pub(crate) fn read_headers(
         }
     };
     let mut pairs = Vec::new();
-    for (name, values) in headers.unwrap_or_default() {
-        match values {
-            Values::One(value) => pairs.push((name, value)),
-            Values::Many(values) => {
-                pairs.extend(values.into_iter().map(|value| (name.clone(), value)));
-            }
-        }
+    for (name, Values(values)) in headers.unwrap_or_default() {
+        pairs.extend(iter::repeat_n(name, values.len()).zip(values));
     }
     if pairs.len() > HEADERS_MAX {
         return Err(HostError::too_large(format!(

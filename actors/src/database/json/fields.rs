@@ -88,7 +88,7 @@ impl<'a> Fields<'a> {
     pub fn path(&self, name: &str) -> String {
         match self.path.as_str() {
             "" => name.to_owned(),
-            path => format!("{path}.{name}"),
+            path => [path, name].join("."),
         }
     }
 
