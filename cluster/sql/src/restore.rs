@@ -8,6 +8,7 @@ mod adoption;
 mod backup_database;
 mod checks;
 mod counters;
+mod index_sources;
 mod merge;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ pub use self::adoption::Adoption;
 pub(crate) use self::adoption::{ADOPT, adopts};
 pub use self::backup_database::{BackupDatabase, RecordedFile};
 pub(crate) use self::counters::ANCHOR as COUNTERS_ANCHOR;
+pub(crate) use self::index_sources::check_index_sources;
 pub(crate) use self::merge::merge;
 use crate::{EngineFault, Query, Reader};
 

@@ -18,7 +18,7 @@ use super::backups::Backups;
 use super::{Databases, files, io_error, layout, points};
 use crate::compaction::used_bytes;
 use crate::disk::{self, has_space_for_files, make_subdir, sync_dir};
-use crate::restore::{RestoreError, RestoreFile, adopts, merge, restores};
+use crate::restore::{RestoreError, RestoreFile, adopts, check_index_sources, merge, restores};
 use crate::{EngineFault, Item, raw};
 
 const DIR: &str = "restores";
@@ -191,7 +191,8 @@ impl RestoreFiles<'_> {
         let needed = used_bytes(&slot.path).max(used_bytes(past));
         let _reservation = disk::reserve(past, needed, disk::BULK_RESERVED_BYTES).map_err(fault)?;
         let _guard = raw::SpaceGuard::new(disk::REWRITE_ABORT_BYTES);
-        let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch);
+        let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch)
+            .and_then(|()| check_index_sources(&slot.path, scratch, tables));
         if slot.retired() {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());
         }

@@ -105,3 +105,38 @@ fn an_index_that_triggers_maintain_is_restored_with_their_table() {
     db.restore(&past, &["posts", "search"]).unwrap();
     assert_eq!(db.value("SELECT count(*) FROM search('red')"), "0");
 }
+
+#[test]
+fn the_rehearsal_finds_the_table_behind_nested_views_and_any_trigger() {
+    let through_views = [
+        "CREATE VIEW inner_view AS SELECT rowid AS id, body FROM posts",
+        "CREATE VIEW outer_view AS SELECT * FROM inner_view",
+        "CREATE VIRTUAL TABLE search USING fts5(body, content = outer_view, content_rowid = id)",
+    ];
+    let through_a_trigger = [
+        "CREATE VIRTUAL TABLE search USING fts5(body)",
+        "CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN UPDATE OR REPLACE search SET body = new.body; END",
+    ];
+    for schema in [&through_views[..], &through_a_trigger] {
+        let mut db = Replica::new();
+        db.write(&["CREATE TABLE posts(body)", "CREATE TABLE other(a)"]);
+        db.write(schema);
+        let dir = tempfile::tempdir().unwrap();
+        let past = dir.path().join("past");
+        std::fs::write(&past, db.copy()).unwrap();
+        let rehearse = |tables: &[&str]| {
+            let tables = Vec::from_iter(tables.iter().map(|table| (*table).to_owned()));
+            let scratch = dir.path().join(format!("scratch-{}", tables.concat()));
+            let files = db.databases.restore_files();
+            files.rehearse(&id(), &past, &tables, db.quota, &scratch)
+        };
+        for (table, missing) in [("Posts", "search"), ("search", "posts")] {
+            let error = rehearse(&[table]).unwrap_err().to_string();
+            let advice = format!("restore table {missing:?} too");
+            assert!(error.contains(&advice), "{error}");
+        }
+        for tables in [&["posts", "search"][..], &["other"], &[]] {
+            rehearse(tables).unwrap();
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Rejects a restore that separates a full-text index from its tables, in the ways that `checks` overlooks. Replicas of
+//! different releases must agree on those checks, so this one runs only in the rehearsal.
+
+use std::path::Path;
+
+use orama_proto::sql::SqlError;
+use rusqlite::{Connection as Sqlite, OpenFlags};
+
+use super::RestoreError;
+use super::merge::{Names, definitions, open, table_names, texts};
+use crate::used_tables;
+
+/// `merged` is the result of restoring `tables` into `current`.
+pub(crate) fn check_index_sources(
+    current: &Path,
+    merged: &Path,
+    tables: &[String],
+) -> Result<(), RestoreError> {
+    let restored = Names::from_iter(tables.iter().map(|table| table.to_ascii_lowercase()));
+    let current = open(current, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let merged = open(merged, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let sql =
+        "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY 1";
+    let triggers = [trigger_uses(&merged)?, trigger_uses(&current)?].concat();
+    let tables = table_names(&merged)?;
+    for index in texts(&merged, sql, [])? {
+        let mut sources = content_of(&merged, &index)?;
+        if sources.is_empty() {
+            let writers = triggers.iter().filter(|(_, used)| used.contains(&index));
+            sources.extend(writers.map(|(table, _)| table.clone()));
+        }
+        let sources = &sources & &tables;
+        let restored_source = sources.intersection(&restored).next();
+        let (source, missing) = match (restored.contains(&index), restored_source, sources.first())
+        {
+            (false, Some(source), _) => (source, &index),
+            (true, None, Some(source)) => (source, source),
+            _ => continue,
+        };
+        return Err(SqlError::invalid(format!(
+            "the full-text index {index:?} would not match {source:?}: restore table {missing:?} too"
+        ))
+        .into());
+    }
+    Ok(())
+}
+
+/// The table of each trigger, with the tables that the trigger uses.
+fn trigger_uses(sqlite: &Sqlite) -> rusqlite::Result<Vec<(String, Names)>> {
+    let sql = "SELECT lower(tbl_name), sql FROM sqlite_schema WHERE type = 'trigger'";
+    let mut statement = sqlite.prepare(sql)?;
+    let rows = statement.query_map([], |row| {
+        Ok((row.get(0)?, used_tables(&row.get::<_, String>(1)?)))
+    })?;
+    rows.collect()
+}
+
+/// An index's external content, and all that it reads if it is a view.
+fn content_of(sqlite: &Sqlite, index: &str) -> rusqlite::Result<Names> {
+    let mut found = Names::new();
+    let mut unread = definitions(sqlite, "table", index)?;
+    while let Some(create) = unread.pop() {
+        for name in used_tables(&create) {
+            if found.insert(name.clone()) {
+                unread.extend(definitions(sqlite, "view", &name)?);
+            }
+        }
+    }
+    Ok(found)
+}
