@@ -10,7 +10,9 @@ use super::super::App;
 use super::super::args::LogsArgs;
 use super::super::client::{Client, Response};
 use super::super::error::{Exit, Result};
-use super::super::logs::{Cursor, log_line, print, warn_if_silent_changed, warn_of_silent_nodes};
+use super::super::logs::{
+    Cursor, log_line, print, sort_by_start, warn_if_silent_changed, warn_of_silent_nodes,
+};
 use super::super::output::Output;
 use super::parse_name;
 
@@ -33,10 +35,11 @@ pub async fn run(app: &mut App, args: LogsArgs) -> Result<()> {
         .parse::<LogsResponse>()?;
     warn_of_silent_nodes(&mut app.out, &response.silent);
     let mut records = response.invocations;
-    records.sort_by(|a, b| a.id.cmp(&b.id));
+    sort_by_start(&mut records);
     let out = &mut app.out;
     if args.wasm_only {
-        let lines: Vec<&LogLine> = records.iter().flat_map(|r| &r.wasm_logs).collect();
+        let mut lines: Vec<&LogLine> = records.iter().flat_map(|r| &r.wasm_logs).collect();
+        lines.sort_by_key(|line| line.timestamp);
         if lines.is_empty() {
             return out.line(format!("No logs found for function \"{name}\"."));
         }

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 
 use orama_proto::invocation::InvocationRecord;
 
+use super::show::sort_by_start;
+
 /// How far back the next request reaches, in milliseconds.
 const OVERLAP_MS: u64 = 5_000;
 /// How many ids are remembered. Older ids are dropped and not requested again.
@@ -62,6 +64,7 @@ impl Cursor {
             self.start_after(response.first().map(|r| r.id.clone()));
         }
         self.advance();
+        sort_by_start(&mut response);
         NewRecords {
             records: response,
             gap,

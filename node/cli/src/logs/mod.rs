@@ -14,7 +14,7 @@ use orama_proto::invocation::InvocationRecord;
 use orama_proto::limits::LOGS_MAX;
 
 pub use self::follow::Cursor;
-pub use self::show::{log_line, print, warn_of_silent_nodes};
+pub use self::show::{log_line, print, sort_by_start, warn_of_silent_nodes};
 pub use self::trace::{TraceArgs, run as trace};
 use super::App;
 use super::client::Client;
@@ -175,15 +175,18 @@ pub async fn run(app: &mut App, command: LogsCommand) -> Result<()> {
 async fn search(app: &mut App, command: &LogsCommand) -> Result<()> {
     let client = app.client()?;
     let parameters = command.search.parameters();
-    let page = collect(&client, parameters, command.limit as usize).await?;
+    let mut page = collect(&client, parameters, command.limit as usize).await?;
     if app.out.json() {
         return app.out.value(&serde_json::json!(page));
     }
     warn_of_silent_nodes(&mut app.out, &page.silent);
-    for record in page.invocations.iter().rev() {
+    sort_by_start(&mut page.invocations);
+    for record in &page.invocations {
         command.print(app, record)?;
     }
-    let since = match page.since {
+    // The node reports when its oldest invocation ended.
+    let first_start = page.invocations.first().map(|record| record.started_at);
+    let since = match page.since.into_iter().chain(first_start).min() {
         Some(since) => format!("there are logs since {}", short_time(since)),
         None => "there are no logs".to_owned(),
     };

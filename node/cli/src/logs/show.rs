@@ -17,6 +17,11 @@ pub fn warn_of_silent_nodes(out: &mut Output, silent: &[String]) {
     }
 }
 
+/// Sorts records by the time that they are printed with. A node orders them by their end.
+pub fn sort_by_start(records: &mut [InvocationRecord]) {
+    records.sort_by(|a, b| (a.started_at, &a.id).cmp(&(b.started_at, &b.id)));
+}
+
 /// Prints an invocation with its log, and the name of its function when there are several.
 pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Result<()> {
     let attempt = match record.attempt {

@@ -70,6 +70,23 @@ async fn search_paginates_until_the_limit() {
 }
 
 #[tokio::test]
+async fn records_are_printed_in_the_order_of_their_start() {
+    let (_, nested) = record(1, "nested");
+    let (_, caller) = record(9, "caller");
+    let caller = caller.replace("2026-01-02T03:04:05Z", "2025-12-31T23:59:59Z");
+    for words in [&["logs"][..], &["function", "logs", "caller"]] {
+        let server = ScriptedGateway::start(vec![page(&[&caller, &nested], None)]).await;
+        let outcome = run(&server.url, words).await;
+        outcome.result.unwrap();
+        let lines: Vec<&str> = outcome.out.lines().collect();
+        assert!(lines[0].contains("request=r9 "), "{lines:?}");
+        assert!(lines[1].contains("request=r1 "), "{lines:?}");
+        let has_since = lines[3].ends_with("there are logs since 2025-12-31T23:59:59Z");
+        assert_eq!(has_since, words == ["logs"], "{lines:?}");
+    }
+}
+
+#[tokio::test]
 async fn follow_reads_all_pages_between_polls() {
     let records: Vec<_> = (0..4).map(|n| record(n * 10_000, "order")).collect();
     let not_found = r#"{"error":{"code":"NOT_FOUND","message":"deleted"}}"#;
