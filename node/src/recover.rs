@@ -96,22 +96,22 @@ fn compare(reports: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
     }
     let Some(best) = best else { return Ok(text) };
     let dir = best.path.display();
-    let mut other_dirs = BTreeSet::new();
     if reports.len() > 1 {
         writeln!(text, "Start from {dir}.")?;
         for group in best.groups.iter().map(|g| g.group) {
             let most_recent = recovery::most_recent(reports, group);
             if let Some(report) = most_recent.filter(|report| !is_as_recent(best, report, group)) {
-                let other = report.path.display().to_string();
+                let other = report.path.display();
                 writeln!(
                     text,
                     "{other} has a newer copy of {group}, which will be used."
                 )?;
-                other_dirs.insert(other);
             }
         }
     }
-    let other_dirs: String = other_dirs.iter().map(|dir| format!(" {dir}")).collect();
+    // A directory without a newer group may still have the only copy of a file or a module.
+    let others = reports.iter().filter(|report| report.path != best.path);
+    let other_dirs: String = others.map(|it| format!(" {}", it.path.display())).collect();
     let lost_groups = recovery::missing(best, reports);
     let data_loss_flags: String = lost_groups
         .map(|g| format!(" --accept-data-loss {}", g.group))

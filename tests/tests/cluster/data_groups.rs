@@ -162,6 +162,8 @@ async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
         .unwrap();
     let mut recover = vec!["node", "recover", "--yes", "--data-dir", &dirs[newest]];
     recover.extend((0..3).filter(|i| *i != newest).map(|i| dirs[i].as_str()));
+    // Files and modules are taken only from the directories that the suggested command names.
+    assert!(report.contains(&recover.join(" ")), "{report}");
     Orama::new().ok(&recover).await;
     cluster
         .node_mut(newest)
