@@ -53,6 +53,7 @@ func serve(invoke func() error) {
 	for {
 		code := 0
 		hasLeaked, err := withGoroutines(invoke)
+		input.End()
 		if err != nil {
 			var line string
 			code, line = exitStatus(err)

@@ -35,7 +35,6 @@ func Serve(handler http.Handler) {
 
 // invoke handles the current invocation. length is that of the body, or -1 if it is still arriving.
 func invoke(handler http.Handler, body io.Reader, length int64) error {
-	currentBody = nil
 	incoming, isRequest := fn.Incoming()
 	trigger := fn.Trigger()
 	ctx, cancel := requestContext()
@@ -92,21 +91,6 @@ func asRequest(ctx context.Context, incoming fn.IncomingRequest) (*http.Request,
 	return request.WithContext(ctx), nil
 }
 
-// requestBody reads the input of one invocation.
-type requestBody struct{ input io.Reader }
-
-// currentBody is the only one that may be read. An earlier request's would read the input of this invocation.
-var currentBody *requestBody
-
-func (b *requestBody) Read(into []byte) (int, error) {
-	if b != currentBody {
-		return 0, http.ErrBodyReadAfterClose
-	}
-	return b.input.Read(into)
-}
-
-func (*requestBody) Close() error { return nil }
-
 func setBody(request *http.Request, body io.Reader, length int64) {
 	if length == 0 {
 		return
@@ -118,6 +102,5 @@ func setBody(request *http.Request, body io.Reader, length int64) {
 	} else {
 		request.TransferEncoding = []string{"chunked"}
 	}
-	currentBody = &requestBody{body}
-	request.Body, request.ContentLength = currentBody, length
+	request.Body, request.ContentLength = io.NopCloser(body), length
 }

@@ -8,11 +8,12 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"reflect"
-	"strings"
 	"testing"
 
 	"orama/fn"
+	"orama/fn/internal/input"
 )
 
 type result struct {
@@ -150,15 +151,23 @@ func TestAReverseProxyAbortsWhenItsUpstreamBreaksOff(t *testing.T) {
 }
 
 func TestAnEarlierRequestCannotReadALaterBody(t *testing.T) {
-	stdin := strings.NewReader("first")
+	stdin, caller, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func(original *os.File) { os.Stdin = original }(os.Stdin)
+	os.Stdin = stdin
 	earlier, later := &http.Request{}, &http.Request{}
-	setBody(earlier, stdin, stdin.Size())
-	stdin.Reset("second")
-	setBody(later, stdin, stdin.Size())
+	setBody(earlier, input.Open(), 5)
+	input.End()
+	caller.WriteString("second")
+	caller.Close()
 
-	if leaked, err := io.ReadAll(earlier.Body); len(leaked) > 0 || err != http.ErrBodyReadAfterClose {
+	// Another goroutine can run before the later request has its body.
+	if leaked, err := io.ReadAll(earlier.Body); len(leaked) > 0 || err != input.ErrEnded {
 		t.Errorf("the earlier request read %q, %v", leaked, err)
 	}
+	setBody(later, input.Open(), 6)
 	if body, err := io.ReadAll(later.Body); string(body) != "second" || err != nil || later.ContentLength != 6 {
 		t.Errorf("the later request read %q of %d bytes, %v", body, later.ContentLength, err)
 	}

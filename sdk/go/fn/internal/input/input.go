@@ -3,6 +3,7 @@
 package input
 
 import (
+	"errors"
 	"io"
 	"os"
 	"time"
@@ -12,7 +13,26 @@ import (
 var streamed *os.File
 
 // reader has no Close, which would close stdin for the following invocations too.
-type reader struct{ io.Reader }
+type reader struct {
+	file       *os.File
+	invocation uint64
+}
+
+// invocation counts those that have ended.
+var invocation uint64
+
+// ErrEnded is the error of a reader that was kept beyond its invocation.
+var ErrEnded = errors.New("the input cannot be read after its invocation has ended")
+
+func (r reader) Read(into []byte) (int, error) {
+	if r.invocation != invocation {
+		return 0, ErrEnded
+	}
+	return r.file.Read(into)
+}
+
+// End must be called before stdin gets the next caller's input, which earlier readers would otherwise read.
+func End() { invocation++ }
 
 // Open returns the input of the current invocation.
 func Open() io.Reader {
@@ -20,9 +40,9 @@ func Open() io.Reader {
 	if streamed != nil {
 		// The previous invocation may have set one.
 		streamed.SetReadDeadline(time.Time{})
-		return reader{streamed}
+		return reader{streamed, invocation}
 	}
-	return reader{os.Stdin}
+	return reader{os.Stdin, invocation}
 }
 
 // SetDeadline limits the wait for a streamed input. Another input has arrived already.
