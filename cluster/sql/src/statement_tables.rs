@@ -66,6 +66,10 @@ pub fn used_tables(sql: &str) -> BTreeSet<String> {
         let Some(is_in_from) = in_from.last_mut() else {
             break;
         };
+        let is_comparison = position > 0 && tokens[position - 1].is(b"distinct");
+        if token.is(b"from") && is_comparison {
+            continue;
+        }
         if token.is(b"from") {
             *is_in_from = true;
         } else if token.among(AFTER_FROM) || matches!(token, Token::Other(b';')) {

@@ -23,20 +23,25 @@ pub(crate) fn check_index_sources(
         "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY 1";
     let triggers = [trigger_uses(&merged)?, trigger_uses(&current)?].concat();
     let tables = table_names(&merged)?;
-    for index in texts(&merged, sql, [])? {
-        let mut sources = content_of(&merged, &index)?;
+    let indexes = Names::from_iter(texts(&merged, sql, [])?);
+    for index in &indexes {
+        let mut sources = content_of(&merged, index)?;
         if sources.is_empty() {
-            let writers = triggers.iter().filter(|(_, used)| used.contains(&index));
-            sources.extend(writers.map(|(table, _)| table.clone()));
+            for (table, used) in triggers.iter().filter(|(_, used)| used.contains(index)) {
+                if tables.contains(table) {
+                    sources.insert(table.clone());
+                } else {
+                    // A view's trigger writes the rows itself.
+                    sources.extend(used - &indexes);
+                }
+            }
         }
-        let sources = &sources & &tables;
-        let restored_source = sources.intersection(&restored).next();
-        let (source, missing) = match (restored.contains(&index), restored_source, sources.first())
-        {
-            (false, Some(source), _) => (source, &index),
-            (true, None, Some(source)) => (source, source),
-            _ => continue,
+        let is_restored = restored.contains(index);
+        let mut sources = sources.intersection(&tables);
+        let Some(source) = sources.find(|table| restored.contains(*table) != is_restored) else {
+            continue;
         };
+        let missing = if is_restored { source } else { index };
         return Err(SqlError::invalid(format!(
             "the full-text index {index:?} would not match {source:?}: restore table {missing:?} too"
         ))

@@ -106,6 +106,21 @@ fn an_index_that_triggers_maintain_is_restored_with_their_table() {
     assert_eq!(db.value("SELECT count(*) FROM search('red')"), "0");
 }
 
+/// The rehearsal's error, or an empty text, for a restore of `tables` beside `posts`, `other` and this schema.
+fn rehearsal_error(schema: &[&str], tables: &[&str]) -> String {
+    let mut db = Replica::new();
+    db.write(&["CREATE TABLE posts(body)", "CREATE TABLE other(search)"]);
+    db.write(schema);
+    let dir = tempfile::tempdir().unwrap();
+    let past = dir.path().join("past");
+    std::fs::write(&past, db.copy()).unwrap();
+    let tables = Vec::from_iter(tables.iter().map(|table| (*table).to_owned()));
+    let scratch = dir.path().join("scratch");
+    let files = db.databases.restore_files();
+    let rehearsed = files.rehearse(&id(), &past, &tables, db.quota, &scratch);
+    rehearsed.map_or_else(|error| error.to_string(), |_| String::new())
+}
+
 #[test]
 fn the_rehearsal_finds_the_table_behind_nested_views_and_any_trigger() {
     let through_views = [
@@ -116,27 +131,33 @@ fn the_rehearsal_finds_the_table_behind_nested_views_and_any_trigger() {
     let through_a_trigger = [
         "CREATE VIRTUAL TABLE search USING fts5(body)",
         "CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN UPDATE OR REPLACE search SET body = new.body; END",
+        "CREATE TRIGGER unrelated AFTER UPDATE ON other WHEN new.search IS DISTINCT FROM old.search BEGIN SELECT 1; END",
     ];
-    for schema in [&through_views[..], &through_a_trigger] {
-        let mut db = Replica::new();
-        db.write(&["CREATE TABLE posts(body)", "CREATE TABLE other(a)"]);
-        db.write(schema);
-        let dir = tempfile::tempdir().unwrap();
-        let past = dir.path().join("past");
-        std::fs::write(&past, db.copy()).unwrap();
-        let rehearse = |tables: &[&str]| {
-            let tables = Vec::from_iter(tables.iter().map(|table| (*table).to_owned()));
-            let scratch = dir.path().join(format!("scratch-{}", tables.concat()));
-            let files = db.databases.restore_files();
-            files.rehearse(&id(), &past, &tables, db.quota, &scratch)
-        };
+    let through_a_views_trigger = [
+        "CREATE VIRTUAL TABLE search USING fts5(body)",
+        "CREATE VIEW entry AS SELECT body FROM posts",
+        "CREATE TRIGGER added INSTEAD OF INSERT ON entry BEGIN \
+         INSERT INTO posts VALUES (new.body); INSERT INTO search VALUES (new.body); END",
+    ];
+    for schema in [through_views, through_a_trigger, through_a_views_trigger] {
         for (table, missing) in [("Posts", "search"), ("search", "posts")] {
-            let error = rehearse(&[table]).unwrap_err().to_string();
+            let error = rehearsal_error(&schema, &[table]);
             let advice = format!("restore table {missing:?} too");
-            assert!(error.contains(&advice), "{error}");
+            assert!(error.contains(&advice), "{schema:?}: {error}");
         }
         for tables in [&["posts", "search"][..], &["other"], &[]] {
-            rehearse(tables).unwrap();
+            assert_eq!(rehearsal_error(&schema, tables), "", "{schema:?}");
         }
     }
+}
+
+#[test]
+fn an_index_on_a_join_is_restored_with_all_its_tables() {
+    let schema = [
+        "CREATE VIEW joined AS SELECT posts.rowid AS id, body FROM posts JOIN other ON posts.rowid = other.rowid",
+        "CREATE VIRTUAL TABLE search USING fts5(body, content = joined, content_rowid = id)",
+    ];
+    let error = rehearsal_error(&schema, &["posts", "search"]);
+    assert!(error.contains("restore table \"other\" too"), "{error}");
+    assert_eq!(rehearsal_error(&schema, &["posts", "search", "other"]), "");
 }
