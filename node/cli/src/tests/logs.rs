@@ -74,8 +74,10 @@ async fn records_are_printed_in_the_order_of_their_start() {
     let (_, nested) = record(1, "nested");
     let (_, caller) = record(9, "caller");
     let caller = caller.replace("2026-01-02T03:04:05Z", "2025-12-31T23:59:59Z");
+    let (status, body) = page(&[&caller, &nested], None);
+    let body = body.replacen('{', r#"{"name":"caller","namespace":"shop","#, 1);
     for words in [&["logs"][..], &["function", "logs", "caller"]] {
-        let server = ScriptedGateway::start(vec![page(&[&caller, &nested], None)]).await;
+        let server = ScriptedGateway::start(vec![(status, body.clone())]).await;
         let outcome = run(&server.url, words).await;
         outcome.result.unwrap();
         let lines: Vec<&str> = outcome.out.lines().collect();
