@@ -12,7 +12,7 @@ import (
 	"orama/fn/internal/turn"
 )
 
-// Keeps the buffers from malloc alive until they are taken. That is nearly always the last one, at once.
+// Keeps the buffers from malloc alive until they are taken. The newest is usually taken first.
 var allocations [][]byte
 
 // The allocator that the host calls for byte results.

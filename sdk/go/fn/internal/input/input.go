@@ -18,7 +18,7 @@ type reader struct {
 	invocation uint64
 }
 
-// invocation counts those that have ended.
+// invocation is the number of the current invocation.
 var invocation uint64
 
 // ErrEnded is the error of a reader that was kept beyond its invocation.
@@ -31,7 +31,7 @@ func (r reader) Read(into []byte) (int, error) {
 	return r.file.Read(into)
 }
 
-// End must be called before stdin gets the next caller's input, which earlier readers would otherwise read.
+// End makes the invocation's readers fail. Call it before stdin gets the next caller's input.
 func End() { invocation++ }
 
 // Open returns the input of the current invocation.
