@@ -53,7 +53,7 @@ func serve(invoke func() error) {
 	for {
 		code := 0
 		hasLeaked, err := withGoroutines(invoke)
-		input.End()
+		isInputIdle := input.End()
 		if err != nil {
 			var line string
 			code, line = exitStatus(err)
@@ -61,7 +61,7 @@ func serve(invoke func() error) {
 			fmt.Fprintln(os.Stderr, "\n"+line)
 		}
 		// Reuse the instance only if no goroutine leaked, because it would run during the next caller's invocation.
-		if !hasLeaked && nextInvocation(uint32(code)) == 1 {
+		if !hasLeaked && isInputIdle && nextInvocation(uint32(code)) == 1 {
 			continue
 		}
 		if code != 0 {

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use orama_proto::invocation::{InvocationRecord, InvocationStatus};
 use orama_tests::cluster::Cluster;
-use orama_tests::{Deploy, Node, Orama, Reply, Tenant, await_record, eventually, guests};
+use orama_tests::{Deploy, Node, Orama, Reply, Tenant, await_record, eventually, guests, raw};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -131,6 +131,24 @@ async fn goroutines_finish_after_the_response_and_nothing_reaches_the_next_calle
     for line in ["printed later", "failed after the response"] {
         assert!(log(&record).contains(line), "{record:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_goroutine_that_waits_for_a_body_does_not_get_the_next_callers() {
+    const LENGTH: usize = 2 << 20;
+    let node = Node::start().await;
+    let shop = shop(&node).await;
+    let deploy = Deploy::new("f", &module().await).metadata("reuse", json!(true));
+    shop.deploy(deploy.metadata("stream_request", json!(true)))
+        .await;
+    let path = "/v1/invoke/shop/f/hand-over";
+    let mut unfinished = raw::head("POST", path, &shop.credential, "text/plain", LENGTH);
+    unfinished.extend(vec![1; LENGTH - 1]);
+    let reply = raw::exchange(node.addr(), &unfinished).await.unwrap();
+    record_of(&shop, &reply.expect(200)).await;
+
+    let next = shop.call(Method::POST, "/v1/invoke/shop/f/count", vec![2; LENGTH]);
+    assert_eq!(next.await.expect(200).text(), format!("{LENGTH} 0"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

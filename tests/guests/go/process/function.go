@@ -2,11 +2,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -14,6 +16,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -85,7 +88,32 @@ func main() {
 		w.Header().Set("Requests", strconv.Itoa(requests))
 		fmt.Fprint(w, routes[r.PathValue("route")](r.URL.RawQuery))
 	})
+	serveUploads()
 	web.Serve(nil)
+}
+
+// serveUploads passes one body to a goroutine of main, without a channel, and returns while that still waits for more.
+func serveUploads() {
+	var body io.Reader
+	var hasBody sync.WaitGroup
+	var received bytes.Buffer
+	hasBody.Add(1)
+	go func() {
+		hasBody.Wait()
+		received.ReadFrom(body)
+	}()
+	http.HandleFunc("POST /hand-over", func(_ http.ResponseWriter, r *http.Request) {
+		body = r.Body
+		hasBody.Done()
+		for int64(received.Len()) < r.ContentLength-1 {
+			time.Sleep(time.Millisecond)
+		}
+	})
+	http.HandleFunc("POST /count", func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(10 * time.Millisecond)
+		own, _ := io.Copy(io.Discard, r.Body)
+		fmt.Fprint(w, own, received.Len())
+	})
 }
 
 func record(text string) {

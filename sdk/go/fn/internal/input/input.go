@@ -21,6 +21,9 @@ type reader struct {
 // invocation is the number of the current invocation.
 var invocation uint64
 
+// pendingReads counts the goroutines that are within Read.
+var pendingReads int
+
 // ErrEnded is the error of a reader that was kept beyond its invocation.
 var ErrEnded = errors.New("the input cannot be read after its invocation has ended")
 
@@ -28,11 +31,17 @@ func (r reader) Read(into []byte) (int, error) {
 	if r.invocation != invocation {
 		return 0, ErrEnded
 	}
+	pendingReads++
+	defer func() { pendingReads-- }()
 	return r.file.Read(into)
 }
 
-// End makes the invocation's readers fail. Call it before stdin gets the next caller's input.
-func End() { invocation++ }
+// End makes the invocation's readers fail. It reports whether stdin may get the next caller's input, which a goroutine
+// that still waits in Read would receive.
+func End() (isIdle bool) {
+	invocation++
+	return pendingReads == 0
+}
 
 // Open returns the input of the current invocation.
 func Open() io.Reader {
