@@ -41,10 +41,10 @@ pub use orama_sql::HistoryOptions;
 pub use orama_sql::SqlErrorKind;
 pub use orama_sql::disk::{free_bytes, free_ratio, has_space_for_bulk};
 pub use orama_sql::{
-    Dump, DumpError, DumpStatement, KeyPragma, Parameters, SQL_STACK_BYTES, SessionUse, SqlLines,
-    SqlSpan, SqlStatement, SqlTooLong, TransactionControl, builds_index, explain_limit_failure,
-    first_word, is_comment, number_parameters, pragma_rejection, rewrite_limit, split_sql,
-    sql_statements, target_table, tokens_and_comments, turns_foreign_keys_off, unquoted,
-    used_tables, with_arguments,
+    Dump, DumpError, DumpStatement, KeyPragma, Parameters, SQL_STACK_BYTES, SchemaUses, SessionUse,
+    SqlLines, SqlSpan, SqlStatement, SqlTooLong, TransactionControl, builds_index,
+    explain_limit_failure, first_word, is_comment, number_parameters, pragma_rejection,
+    rewrite_limit, split_sql, sql_statements, target_table, tokens_and_comments,
+    turns_foreign_keys_off, unquoted, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

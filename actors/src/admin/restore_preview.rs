@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use orama_cluster::{SqlQuery, used_tables};
+use orama_cluster::{SchemaUses, SqlQuery};
 use orama_proto::api::database::DatabaseRestorePreview;
 use orama_proto::sql::{ReadOptions, Rows, SqlError};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp, platform_sql};
@@ -28,7 +28,7 @@ struct Entry {
     sql: String,
 }
 
-#[derive(Deserialize, PartialEq, Eq)]
+#[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Kind {
     Table,
@@ -113,29 +113,17 @@ fn table_names(schema: &[Entry]) -> BTreeSet<String> {
     tables.map(|table| table.name.clone()).collect()
 }
 
-/// Pairs each full-text index with the tables that it takes its content from, or whose triggers maintain it.
 fn indexed_tables(schema: &[Entry]) -> Vec<(String, String)> {
-    let of_kind = |kind: Kind| schema.iter().filter(move |entry| entry.kind == kind);
-    let tables = table_names(schema);
-    let mut through_views = Vec::new();
-    for view in of_kind(Kind::View) {
-        through_views.extend(
-            used_tables(&view.sql)
-                .into_iter()
-                .map(|table| (view.name.clone(), table)),
-        );
+    let mut uses = SchemaUses::default();
+    for entry in schema {
+        match entry.kind {
+            Kind::Table => uses.add_table(&entry.name),
+            Kind::Virtual => uses.add_index(&entry.name, &entry.sql),
+            Kind::View => uses.add_view(&entry.name, &entry.sql),
+            Kind::Trigger => uses.add_trigger(&entry.name, &entry.sql),
+        }
     }
-    let mut pairs = Vec::new();
-    for index in of_kind(Kind::Virtual) {
-        let mut sources = used_tables(&index.sql);
-        sources.extend(reachable(&sources, &through_views));
-        let triggers = of_kind(Kind::Trigger);
-        let writers = triggers.filter(|it| used_tables(&it.sql).contains(&index.name));
-        sources.extend(writers.map(|trigger| trigger.name.clone()));
-        let sources = sources.intersection(&tables);
-        pairs.extend(sources.map(|table| (index.name.clone(), table.clone())));
-    }
-    pairs
+    uses.indexed_tables()
 }
 
 /// The other tables to which links lead from `start`.

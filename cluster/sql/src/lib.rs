@@ -59,11 +59,12 @@ pub use parameters::{Parameters, number_parameters};
 pub use private::PrivateError;
 pub use reader::{Query, query_file};
 pub use restore::{
-    Adoption, BackupDatabase, RecordedFile, Restore, RestoreError, RestoreFile, read_copy, restores,
+    Adoption, BackupDatabase, RecordedFile, Restore, RestoreError, RestoreFile, SchemaUses,
+    read_copy, restores,
 };
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
-pub use statement_tables::{target_table, used_tables};
+pub use statement_tables::target_table;
 pub use tokens::{is_comment, tokens_and_comments, unquoted};
 pub use workflow_tables::concerns_queue;
 pub use write_limit::{explain_limit_failure, rewrite_limit};

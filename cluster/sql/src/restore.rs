@@ -27,6 +27,7 @@ pub use self::adoption::Adoption;
 pub(crate) use self::adoption::{ADOPT, adopts};
 pub use self::backup_database::{BackupDatabase, RecordedFile};
 pub(crate) use self::counters::ANCHOR as COUNTERS_ANCHOR;
+pub use self::index_sources::SchemaUses;
 pub(crate) use self::index_sources::check_index_sources;
 pub(crate) use self::merge::merge;
 use crate::{EngineFault, Query, Reader};

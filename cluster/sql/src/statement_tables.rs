@@ -49,7 +49,7 @@ pub fn target_table(sql: &str) -> Option<String> {
 }
 
 /// The tables that a trigger or a view reads or writes, or that a full-text index takes its content from.
-pub fn used_tables(sql: &str) -> BTreeSet<String> {
+pub(crate) fn used_tables(sql: &str) -> BTreeSet<String> {
     let tokens = Vec::from_iter(Tokens(sql.as_bytes()));
     if tokens.get(1).is_some_and(|token| token.is(b"virtual")) {
         return BTreeSet::from_iter(external_content(&sql.to_ascii_lowercase()));

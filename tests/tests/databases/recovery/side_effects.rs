@@ -57,6 +57,24 @@ async fn preview_names_dropped_and_cascaded_tables() {
 }
 
 #[tokio::test]
+async fn preview_offers_the_index_that_a_views_trigger_fills() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let schema = [
+        "CREATE TABLE posts(body)",
+        "CREATE VIRTUAL TABLE search USING fts5(body)",
+        "CREATE VIEW entry AS SELECT body FROM posts",
+        "CREATE TRIGGER added INSTEAD OF INSERT ON entry BEGIN \
+         INSERT INTO posts VALUES (new.body); INSERT INTO search VALUES (new.body); END",
+    ];
+    let at = write(&shop, &schema).await;
+    let request = json!({"at": at.to_string(), "tables": ["posts"]});
+    let preview = post(&shop, "/v1/rqlite/history/preview", &request).await;
+    assert_eq!(preview.expect(200).json()["related"], json!(["search"]));
+    restore(&shop, at, &["posts", "search"]).await;
+}
+
+#[tokio::test]
 async fn counters_of_dropped_tables_survive_a_scrub_and_stay_out_of_exports() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
