@@ -2,7 +2,7 @@
 //! field by its path. The caller chooses whether unknown fields are rejected.
 
 use std::borrow::Cow;
-use std::fmt;
+use std::fmt::{self, Display};
 
 use orama_proto::manifest::did_you_mean;
 use orama_proto::sql::{SqlError, SqlValue};
@@ -84,12 +84,12 @@ impl<'a> Fields<'a> {
         Ok(Self { path, entries })
     }
 
-    /// The path of a field, as errors name it.
-    pub fn path(&self, name: &str) -> String {
-        match self.path.as_str() {
-            "" => name.to_owned(),
-            path => [path, name].join("."),
-        }
+    /// The path of a field, as errors name it. It is formatted only for an error.
+    pub fn path(&self, name: &str) -> impl Display {
+        fmt::from_fn(move |f| match self.path.as_str() {
+            "" => f.write_str(name),
+            path => write!(f, "{path}.{name}"),
+        })
     }
 
     /// A field as JSON. `null` counts as missing.
@@ -102,7 +102,7 @@ impl<'a> Fields<'a> {
     /// `INVALID_ARGUMENT`, which names the field.
     pub fn text(&self, name: &str) -> Result<Option<Cow<'a, str>>, SqlError> {
         self.raw(name)
-            .map(|raw| string(raw, &self.path(name)))
+            .map(|raw| string(raw, self.path(name)))
             .transpose()
     }
 
@@ -112,7 +112,7 @@ impl<'a> Fields<'a> {
         let flag = |raw: &RawValue| match raw.get() {
             "true" => Ok(true),
             "false" => Ok(false),
-            _ => Err(type_error(raw, "true or false", &self.path(name))),
+            _ => Err(type_error(raw, "true or false", self.path(name))),
         };
         self.raw(name).map(flag).transpose()
     }
@@ -121,14 +121,14 @@ impl<'a> Fields<'a> {
     pub fn integer(&self, name: &str) -> Result<Option<i64>, SqlError> {
         let parse_integer = |raw: &RawValue| {
             let number = raw.get().parse();
-            number.map_err(|_| type_error(raw, "a whole number of 64 bits", &self.path(name)))
+            number.map_err(|_| type_error(raw, "a whole number of 64 bits", self.path(name)))
         };
         self.raw(name).map(parse_integer).transpose()
     }
 
     /// The arguments of a statement.
     pub fn args(&self, name: &str) -> Result<Vec<SqlValue>, SqlError> {
-        args(self.raw(name), &self.path(name))
+        args(self.raw(name), self.path(name))
     }
 
     /// An array of at most `max` elements, which `read` parses, given their paths.
@@ -158,7 +158,7 @@ impl<'a> Fields<'a> {
 
     /// An array of at most `max` texts.
     pub fn texts(&self, name: &str, max: usize) -> Result<Option<Vec<Cow<'a, str>>>, SqlError> {
-        self.list(name, max, |raw, path| string(raw, &path))
+        self.list(name, max, |raw, path| string(raw, path))
     }
 
     /// An object with at most `max` fields of any name, in order.
@@ -195,11 +195,11 @@ impl<'a> Fields<'a> {
 /// Passes each member of an object to `on_member`, and stops at its first error.
 fn members<'a>(
     raw: &'a RawValue,
-    location: &str,
+    location: impl Display,
     on_member: impl FnMut(Cow<'a, str>, &'a RawValue) -> Result<(), SqlError>,
 ) -> Result<(), SqlError> {
     // serde would also accept an array here.
-    expect_kind(raw, "an object", location)?;
+    expect_kind(raw, "an object", &location)?;
     let mut first_error = None;
     let read = serde_json::Deserializer::from_str(raw.get()).deserialize_map(Members {
         on_member,

@@ -233,7 +233,12 @@ fn ops<T>(
 }
 
 fn statement(fields: &Fields<'_>) -> Result<(String, Vec<SqlValue>), SqlError> {
-    let invalid_sql = |problem: &str| Err(SqlError::invalid(fields.path("sql") + " is " + problem));
+    let invalid_sql = |problem: &str| {
+        Err(SqlError::invalid(format!(
+            "{} is {problem}",
+            fields.path("sql")
+        )))
+    };
     match fields.text("sql")? {
         None => invalid_sql("missing"),
         Some(sql) if sql.trim().is_empty() => invalid_sql("empty"),

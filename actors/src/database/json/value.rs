@@ -1,7 +1,7 @@
 //! Converts JSON to SQL arguments: exact, limited in size, and with errors that name the value by its path.
 
 use std::borrow::Cow;
-use std::fmt;
+use std::fmt::{self, Display};
 
 use base64::Engine;
 use base64::alphabet::STANDARD;
@@ -44,7 +44,7 @@ pub(super) fn text<'a>(json: &'a [u8], label: &str) -> Result<&'a str, SqlError>
 
 /// The error for invalid JSON. It shows only the position, because the parser's own message for a wrong type
 /// contains the value.
-pub(super) fn not_json(label: &str, error: &serde_json::Error) -> SqlError {
+pub(super) fn not_json(label: impl Display, error: &serde_json::Error) -> SqlError {
     let reason = if error.is_syntax() || error.is_eof() {
         error.to_string()
     } else {
@@ -69,7 +69,11 @@ pub(super) fn kind(raw: &RawValue) -> &'static str {
     }
 }
 
-pub(super) fn expect_kind(raw: &RawValue, expected: &str, path: &str) -> Result<(), SqlError> {
+pub(super) fn expect_kind(
+    raw: &RawValue,
+    expected: &str,
+    path: impl Display,
+) -> Result<(), SqlError> {
     if kind(raw) == expected {
         Ok(())
     } else {
@@ -77,7 +81,7 @@ pub(super) fn expect_kind(raw: &RawValue, expected: &str, path: &str) -> Result<
     }
 }
 
-pub(super) fn type_error(raw: &RawValue, expected: &str, path: &str) -> SqlError {
+pub(super) fn type_error(raw: &RawValue, expected: &str, path: impl Display) -> SqlError {
     let kind = kind(raw);
     SqlError::invalid(format!("{path}: {kind} where {expected} is expected"))
 }
@@ -104,9 +108,12 @@ pub fn abbreviate(text: &str) -> Cow<'_, str> {
 #[derive(Deserialize)]
 pub(super) struct Text<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
 
-pub(super) fn string<'a>(raw: &'a RawValue, path: &str) -> Result<Cow<'a, str>, SqlError> {
-    expect_kind(raw, "a string", path)?;
-    match serde_json::from_str::<Text<'a>>(raw.get()) {
+pub(super) fn string(raw: &RawValue, path: impl Display) -> Result<Cow<'_, str>, SqlError> {
+    expect_kind(raw, "a string", &path)?;
+    if !raw.get().contains('\\') {
+        return Ok(Cow::Borrowed(raw.get().trim_matches('"')));
+    }
+    match serde_json::from_str::<Text<'_>>(raw.get()) {
         Ok(Text(text)) => Ok(text),
         // An escape is not a valid character, such as half a surrogate pair.
         Err(_) => Err(SqlError::invalid(format!(
@@ -116,12 +123,12 @@ pub(super) fn string<'a>(raw: &'a RawValue, path: &str) -> Result<Cow<'a, str>, 
 }
 
 /// Returns the first `max` elements of an array, and its full length.
-pub(super) fn elements<'a>(
-    raw: &'a RawValue,
+pub(super) fn elements(
+    raw: &RawValue,
     max: usize,
-    path: &str,
-) -> Result<(Vec<&'a RawValue>, usize), SqlError> {
-    expect_kind(raw, "an array", path)?;
+    path: impl Display,
+) -> Result<(Vec<&RawValue>, usize), SqlError> {
+    expect_kind(raw, "an array", &path)?;
     let mut parser = serde_json::Deserializer::from_str(raw.get());
     parser
         .deserialize_seq(Bounded { max })
@@ -156,11 +163,11 @@ impl<'a> Visitor<'a> for Bounded {
     }
 }
 
-pub(super) fn args(raw: Option<&RawValue>, path: &str) -> Result<Vec<SqlValue>, SqlError> {
+pub(super) fn args(raw: Option<&RawValue>, path: impl Display) -> Result<Vec<SqlValue>, SqlError> {
     let Some(raw) = present(raw) else {
         return Ok(Vec::new());
     };
-    let (elements, count) = elements(raw, SQL_PARAMETERS_MAX, path)?;
+    let (elements, count) = elements(raw, SQL_PARAMETERS_MAX, &path)?;
     if count > SQL_PARAMETERS_MAX {
         return Err(SqlError::invalid(format!(
             "{path}: {count} arguments, the limit is {SQL_PARAMETERS_MAX}"
@@ -180,16 +187,11 @@ pub fn argument(raw: &RawValue, path: impl Fn() -> String) -> Result<SqlValue, S
         Some(b'n') => Ok(SqlValue::Null),
         Some(b't') => Ok(SqlValue::Integer(1)),
         Some(b'f') => Ok(SqlValue::Integer(0)),
-        Some(b'"') if text.len() <= SQL_REQUEST_MAX_BYTES && !text.contains('\\') => {
-            Ok(SqlValue::Text(text.trim_matches('"').to_owned()))
-        }
+        // Checked before decoding: text is never shorter than a sixth of its JSON.
+        Some(b'"') if text.len() / 6 > SQL_REQUEST_MAX_BYTES => Err(too_large(&path())),
         Some(b'"') => {
-            let path = path();
-            // Checked before decoding: text is never shorter than a sixth of its JSON.
-            if text.len() / 6 > SQL_REQUEST_MAX_BYTES {
-                return Err(too_large(&path));
-            }
-            Ok(SqlValue::Text(string(raw, &path)?.into_owned()))
+            let path = fmt::from_fn(|f| f.write_str(&path()));
+            Ok(SqlValue::Text(string(raw, path)?.into_owned()))
         }
         Some(b'{') => blob(raw, &path()),
         Some(b'[') => Err(SqlError::invalid(format!(
