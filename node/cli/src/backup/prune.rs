@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::catalog::{Backup, Catalog};
 use super::namespace_names;
 use super::references::{chunks_of_copy, has_complete_copy, needed_chunks};
-use super::retention::{Origin, Retention, expired};
+use super::retention::{Origin, Retention, expired, is_last_of_incarnation};
 use super::store::Store;
 use crate::App;
 use crate::error::{CliError, Result};
@@ -91,6 +91,16 @@ pub fn prune(
             backup.name
         ));
     }
+    for (at, backup) in catalog.backups.iter().enumerate() {
+        if is_expired[at] && is_last_of_incarnation(&origins, at) {
+            is_expired[at] = false;
+            app.out.warn(format_args!(
+                "the backup {} is kept, because it is the last before a recovery or a restore, which may lack its \
+                 writes; run `orama backup prune` with --all-clusters once you no longer need it",
+                backup.name
+            ));
+        }
+    }
     let shortfall = keep_complete_copies(app, store, &catalog.backups, &origins, &mut is_expired)
         .map_err(nothing_deleted)?;
 
@@ -149,7 +159,10 @@ pub fn prune(
 fn origin(store: &Store, backup: &Backup, all_clusters: bool) -> Result<Origin> {
     let manifest = &backup.manifest;
     let first_namespace = namespace_names(manifest).next().unwrap_or_default();
+    let copies = backup.details.copies.values();
+    let mut own_copies = copies.filter(|copy| copy.copied_at == manifest.begun_at && !all_clusters);
     Ok(Origin {
+        incarnation: own_copies.find_map(|copy| copy.cluster_id.clone()),
         cluster: if all_clusters {
             None
         } else {

@@ -19,6 +19,8 @@ pub struct Retention {
 pub struct Origin {
     /// `None` for an empty backup, which is superseded by newer backups of any cluster.
     pub cluster: Option<ClusterId>,
+    /// The id that the cluster reported, which a recovery or a restore changes.
+    pub incarnation: Option<String>,
     /// `None` for a full-cluster backup.
     pub namespace: Option<String>,
     /// The number of its day, in UTC.
@@ -56,6 +58,16 @@ pub fn expired(backups: &[Origin], retention: Retention, only: Option<&str>) -> 
     backups.iter().enumerate().map(has_expired).collect()
 }
 
+/// Whether no later backup of the same incarnation covers this one. The cluster that took its place may lack its writes.
+pub fn is_last_of_incarnation(backups: &[Origin], index: usize) -> bool {
+    let backup = &backups[index];
+    let covers = |other: &Origin| {
+        other.incarnation == backup.incarnation
+            && (other.namespace.is_none() || other.namespace == backup.namespace)
+    };
+    backup.incarnation.is_some() && !backups[index + 1..].iter().any(covers)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -64,6 +76,7 @@ mod tests {
     fn deleted(backups: &str, keep: usize, only: Option<&str>) -> Vec<usize> {
         let origin = |text: &str| Origin {
             cluster: Some([text.as_bytes()[0]; 32]).filter(|_| text != "0"),
+            incarnation: None,
             namespace: Some(text[1..].to_owned()).filter(|name| !name.is_empty()),
             day: 0,
         };
@@ -90,6 +103,7 @@ mod tests {
                 kept.push((day, hour));
                 let origins = kept.iter().map(|(day, _)| Origin {
                     cluster: Some([1; 32]),
+                    incarnation: None,
                     namespace: None,
                     day: *day,
                 });
@@ -98,6 +112,19 @@ mod tests {
             }
         }
         assert_eq!(kept, [(2, 23), (5, 23), (6, 22), (6, 23)]);
+    }
+
+    #[test]
+    fn each_incarnation_has_a_last_backup() {
+        let origin = |text: &str| Origin {
+            cluster: Some([1; 32]),
+            incarnation: Some(text[..1].to_owned()).filter(|id| id != "?"),
+            namespace: Some(text[1..].to_owned()).filter(|name| !name.is_empty()),
+            day: 0,
+        };
+        let backups = Vec::from_iter("? 1 1a 1 1a 1a 1b 2 2".split(' ').map(origin));
+        let last = (0..backups.len()).filter(|index| is_last_of_incarnation(&backups, *index));
+        assert_eq!(Vec::from_iter(last), [3, 5, 6, 8]);
     }
 
     #[test]

@@ -85,13 +85,14 @@ async fn pruning_on_a_new_cluster_keeps_the_lost_clusters_backup() {
     assert_eq!(partial["copies"]["blog"]["copied_at"], partial["begun_at"]);
     assert_eq!(partial["copies"]["chat"]["copied_at"], original["begun_at"]);
 
-    // Pruning now treats the backups of the restored cluster and of the lost cluster as one series.
-    let pruned = orama.json(&prune).await;
-    assert_eq!(pruned["deleted"], json!([with_data]));
+    // The restored cluster continues the lost cluster's series, but may lack what the last backup of that has.
+    let output = orama.run(&prune).await.expect_code(0);
+    let warning = format!("{with_data} is kept, because it is the last before a recovery");
+    assert!(output.stderr.contains(&warning), "{output:?}");
     let pruned = orama
         .json(&[&prune[..], &["--all-clusters"]].concat())
         .await;
-    assert_eq!(pruned["deleted"], json!([other]));
+    assert_eq!(pruned["deleted"], json!([with_data, other]));
     let output = orama.run(&["restore", dir]).await.expect_code(PARTIAL);
     assert!(
         output.stdout.contains("Restored 2 namespace(s)"),
