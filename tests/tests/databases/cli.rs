@@ -357,4 +357,14 @@ async fn a_dump_waits_for_a_rate_limit_and_its_triggers_see_each_row() {
     let query = "SELECT group_concat(n) AS seen FROM seen";
     let rows = orama.json(&["db", "query", query]).await;
     assert_eq!(rows["items"], json!([{"seen": "1,11000,11001,11002"}]));
+
+    // Now the trigger is in the database, and not in the file.
+    let inserts = "INSERT INTO t VALUES(NULL);\n".repeat(4);
+    let dump = format!(
+        "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nDELETE FROM seen;\n{inserts}COMMIT;\n"
+    );
+    std::fs::write(orama.home().join("b.sql"), dump).unwrap();
+    orama.ok(&["db", "import", "b.sql"]).await;
+    let rows = orama.json(&["db", "query", query]).await;
+    assert_eq!(rows["items"], json!([{"seen": "11003,11004,11005,11006"}]));
 }

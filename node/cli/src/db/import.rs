@@ -20,6 +20,7 @@ use std::path::Path;
 use encoding_rs::Encoding;
 use orama_proto::sql::Counters;
 use orama_sql::SqlErrorKind;
+use serde::de::IgnoredAny;
 use tokio::sync::mpsc;
 
 pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
@@ -142,6 +143,7 @@ pub(super) async fn run(
         KeyChecks::AsWritten(_) => None,
     };
     let mut import = Import::new(client, summary, &args);
+    import.merges = import.merges && !has_triggers(client).await?;
     let mut progress = Progress::begin(app, "statements", summary.statements);
     let mut unsent = Some(source);
     while let Some(source) = unsent {
@@ -164,6 +166,13 @@ pub(super) async fn run(
         key_checks::check(app, client, tolerated).await?;
     }
     report(app, summary, import.statements, import.transactions, false)
+}
+
+/// A trigger could tell merged inserts from single ones.
+async fn has_triggers(client: &Client) -> Result<bool> {
+    let sql = "SELECT name FROM sqlite_schema WHERE type = 'trigger' LIMIT 1";
+    let query = || csv_import::query_rows::<IgnoredAny>(client, sql, &[]);
+    Ok(!within_rate_limits(query).await?.is_empty())
 }
 
 fn reading(args: &ImportArgs) -> Reading {

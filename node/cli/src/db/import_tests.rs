@@ -33,7 +33,9 @@ async fn import_is_batched_and_skips_begin_and_commit() {
     let ok = r#"{"status":"ok"}"#;
     let path = file.display().to_string();
     let two_violations = r#"{"items":[{"n":2}],"columns":["n"]}"#;
-    let responses = vec![(200, ok), (200, ok), (200, two_violations)];
+    let no_triggers = r#"{"items":[],"columns":["name"]}"#;
+    let responses = [no_triggers, ok, ok, two_violations].map(|body| (200, body));
+    let responses = responses.to_vec();
     let outcome = run_mocked(&["db", "import", &path], responses).await;
     outcome.result.unwrap();
     assert_eq!(
@@ -46,9 +48,9 @@ async fn import_is_batched_and_skips_begin_and_commit() {
         "{}",
         outcome.err
     );
-    assert_eq!(outcome.requests.len(), 3);
-    assert_eq!(outcome.requests[0].matches("INSERT").count(), 99);
-    for request in &outcome.requests[..2] {
+    assert_eq!(outcome.requests.len(), 4);
+    assert_eq!(outcome.requests[1].matches("INSERT").count(), 99);
+    for request in &outcome.requests[1..3] {
         let body = request.split("\r\n\r\n").nth(1).unwrap();
         assert!(
             body.starts_with(r#"{"ops":[{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"#),
