@@ -6,7 +6,12 @@ use std::io::{self, Read};
 use orama_fn::{fetch_upload, incoming, set_response, storage_put_reader, Input, Request};
 
 fn main() {
+    let mut kept = None;
     orama_fn::serve_reader(|input| {
+        if incoming().is_some_and(|request| request.path == "/uploads/keep") {
+            let earlier = kept.replace(input).map(io::read_to_string);
+            return set_response(200, &[], format!("{earlier:?}")).map(|()| Vec::new());
+        }
         match upload(input) {
             Ok(text) => set_response(200, &[], text),
             Err(error) => set_response(500, &[], error.to_string()),

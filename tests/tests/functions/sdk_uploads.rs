@@ -1,6 +1,6 @@
 //! Streamed request bodies and uploads in the Go and Rust SDKs. The guests are `tests/guests/packages/uploads.*`.
 
-use orama_tests::{Node, Orama, Reply, Rng, Tenant, Upstream, raw, seed};
+use orama_tests::{Node, Orama, Reply, Rng, Tenant, Upstream, eventually, raw, seed};
 use reqwest::Method;
 
 const MIB: usize = 1 << 20;
@@ -140,6 +140,17 @@ async fn rust_sdk_streams_large_bodies() {
         name,
     };
     uploads.check_all().await;
+
+    // The node may start another instance, which has kept nothing.
+    let earlier = eventually(async || {
+        let reply = uploads.post("keep", "private").await.expect(200);
+        let text = reply.text().to_owned();
+        (text != "None")
+            .then_some(text)
+            .ok_or("nothing is kept".to_owned())
+    })
+    .await;
+    assert!(earlier.contains("its invocation has ended"), "{earlier}");
 
     // The part of a body that is passed in one piece has the limit of a buffered body.
     let upstream = Upstream::start(|_| (200, String::new())).await;

@@ -11,6 +11,8 @@ type Seal = fn() -> io::Result<()>;
 thread_local! {
     /// Set in a Durable Object. It is a variable so that other functions do not import the host function.
     pub(crate) static SEAL_TURN: Cell<Option<Seal>> = const { Cell::new(None) };
+    /// The number of the current invocation.
+    static INVOCATION: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Ends the turn of a Durable Object before it starts or feeds an operation. The platform holds an operation back until
@@ -106,9 +108,11 @@ impl Drop for Operation {
 }
 
 /// The input of an invocation, for [`run_reader`](crate::run_reader). If a streamed request body breaks off, reading
-/// it fails.
+/// it fails. So does reading it in a later invocation.
 #[derive(Debug)]
-pub struct Input(());
+pub struct Input {
+    invocation: u64,
+}
 
 impl Input {
     const STDIN: u32 = 0;
@@ -118,13 +122,24 @@ impl Input {
         let _ = wasi::read(Self::STDIN, &mut []);
         // A blocking read would wait for a full buffer, and stop the invocation instead of failing.
         wasi::set_nonblocking(Self::STDIN);
-        Self(())
+        Self {
+            invocation: INVOCATION.get(),
+        }
+    }
+
+    /// Call it before stdin gets the next caller's input.
+    pub(crate) fn end() {
+        INVOCATION.set(INVOCATION.get() + 1);
     }
 }
 
 impl Read for Input {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if cfg!(target_family = "wasm") {
+        if self.invocation != INVOCATION.get() {
+            Err(io::Error::other(
+                "the input cannot be read after its invocation has ended",
+            ))
+        } else if cfg!(target_family = "wasm") {
             read_waiting(Self::STDIN, buffer)
         } else {
             io::stdin().read(buffer)

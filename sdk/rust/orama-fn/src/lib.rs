@@ -111,6 +111,7 @@ fn repeat(mut invoke: impl FnMut() -> i32) {
         let code = invoke();
         // Neither buffered output nor a failure that was handled may reach the next invocation.
         let _ = std::io::stdout().flush();
+        Input::end();
         error::forget();
         json::ROUNDED.set(None);
         // SAFETY: it takes no pointer.
