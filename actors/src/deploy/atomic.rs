@@ -126,7 +126,7 @@ impl Deployer {
             claim_queues(&mut consumers, &function)?;
             preparations.push(Preparation::new(module.cid, &name, &function.spec));
             let command = self
-                .version_command(namespace, principal, function, module.cid)
+                .version_command(namespace, principal, function, module.cid, dry_run)
                 .await
                 .map_err(|mut error| {
                     error.message = format!("{name}: {}", error.message);
@@ -227,11 +227,16 @@ impl Deployer {
         principal: &Principal,
         mut function: FunctionSettings,
         module: ContentId,
+        dry_run: bool,
     ) -> Result<MetaCommand, ApiError> {
         let wasm = self.read_blob(module).await?;
         let bytes = wasm.len() as u64;
         self.store_module(wasm, Some((namespace, &mut function)))
             .await?;
+        // A dry run precedes the migrations, whose tables the program may read when it starts.
+        if !dry_run {
+            self.check_start(namespace, &function, module).await?;
+        }
         self.new_version(namespace, principal, function, module, bytes)
             .await
     }

@@ -15,7 +15,6 @@ use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
 use super::prepare::Preparation;
 use super::site::OtherFunctions;
-use super::start_check::draft;
 use super::{Deploy, Deployer, FunctionSettings, Published};
 use crate::errors;
 
@@ -96,6 +95,7 @@ impl Deployer {
         let preparation = Preparation::new(module, &function.name, &function.spec);
         let name = function.name.clone();
         let replaces = function.replaces;
+        self.check_start(&namespace, &function, module).await?;
         let version = self
             .new_version(&namespace, &principal, function, module, wasm_bytes)
             .await?;
@@ -237,10 +237,6 @@ impl Deployer {
         self.check_queue_handler(&spec, &wasm_cid)?;
         let queue = self.events.queue();
         queue.check_consumers(namespace, &name, &spec.options.queue_consumers)?;
-        if let Some(module) = &module {
-            let draft = draft(namespace, &name, &spec, wasm_cid);
-            self.check_start(module, draft).await?;
-        }
         let mut origin = self.origin(namespace, &name, principal, &triggers);
         origin.bindings = module.as_ref().and_then(|it| it.bindings().cloned());
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));

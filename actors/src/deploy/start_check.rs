@@ -3,11 +3,12 @@
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::{ApiError, ContentId, ErrorCode, FunctionName, Namespace, Timestamp};
 
-use super::Deployer;
-use crate::runtime::{GuestError, PreparedModule};
+use super::{Deployer, FunctionSettings};
+use crate::errors;
+use crate::runtime::GuestError;
 
 /// A version that is not published.
-pub(super) fn draft(
+fn draft(
     namespace: &Namespace,
     name: &FunctionName,
     spec: &FunctionSpec,
@@ -32,13 +33,17 @@ pub(super) fn draft(
 impl Deployer {
     pub(super) async fn check_start(
         &self,
-        module: &PreparedModule,
-        function: FunctionVersion,
+        namespace: &Namespace,
+        function: &FunctionSettings,
+        wasm_cid: ContentId,
     ) -> Result<(), ApiError> {
-        if !module.is_web_server {
+        let module = self.runtime.load(wasm_cid).await;
+        let module = module.map_err(errors::module_at_deploy)?;
+        let Some(module) = module.filter(|it| it.is_web_server) else {
             return Ok(());
-        }
-        let checked = self.runtime.check_start(module, function).await;
+        };
+        let draft = draft(namespace, &function.name, &function.spec, wasm_cid);
+        let checked = self.runtime.check_start(&module, draft).await;
         checked.map_err(|error| match error {
             GuestError::Instance(_) | GuestError::NodeMemory => ApiError::new(
                 ErrorCode::ServiceUnavailable,

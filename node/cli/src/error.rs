@@ -58,7 +58,7 @@ pub struct ApiFailure {
     pub retryable: Option<bool>,
     /// Seconds until the request may be repeated, if the response says so.
     pub retry_after: Option<u16>,
-    /// Whether the request was a deploy. Only deploys have the exit codes 7 and 8; existing scripts expect 1 elsewhere.
+    /// Whether the request was a deploy. Only deploys have the exit codes 7 and 8.
     pub of_deploy: bool,
 }
 

@@ -121,7 +121,7 @@ pub(super) async fn publish(
     if args.dev && !dirs.is_empty() {
         dev_vars::load(app, &client, &dirs).await?;
     }
-    let (mut request, involves_canary) = tokio::select! {
+    let mut request = tokio::select! {
         biased;
         () = interrupt.next() => return Err(interrupted_before_publish()),
         request = build_and_upload(app, &client, projects, args) => request?,
@@ -143,7 +143,7 @@ pub(super) async fn publish(
         Some((source, options)) => {
             // Migrations cannot be undone, and only the node knows whether it would accept the deploy.
             request.dry_run = true;
-            send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
+            send_confirmed(app, &client, &mut request, interrupt).await?;
             request.dry_run = false;
             migrate(app, &client, source, options).await?.names
         }
@@ -154,7 +154,7 @@ pub(super) async fn publish(
             () = wrangler::open_next::prepare_caches(&client, project, &mut app.out) => {}
         }
     }
-    let response = send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
+    let response = send_confirmed(app, &client, &mut request, interrupt).await?;
     let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;
     if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {
@@ -202,10 +202,9 @@ async fn send_confirmed(
     app: &mut App,
     client: &Client,
     request: &mut PublishTogetherRequest,
-    canary: bool,
     interrupt: &mut Interrupt,
 ) -> Result<Response> {
-    let failure = match send(client, request, canary).await {
+    let failure = match send(client, request).await {
         Err(CliError::Api(failure)) if class_changes::can_ask(&failure) => failure,
         result => return result,
     };
@@ -215,17 +214,16 @@ async fn send_confirmed(
             class_changes::confirm_all(migrations);
         }
     }
-    send(client, request, canary).await
+    send(client, request).await
 }
 
-async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
+async fn send(client: &Client, request: &PublishTogetherRequest) -> Result<Response> {
     let post = client.build_request(Method::POST, &["deployments"], &[urls::QUERY])?;
     let mut result = client
         .send(post.timeout(DEPLOY_TIMEOUT).json(request))
         .await;
     if let Err(CliError::Api(failure)) = &mut result {
-        // CI must be able to tell a rejected canary from an aborted one, which exits with 1.
-        failure.of_deploy = canary;
+        failure.of_deploy = true;
     }
     let functions = request.functions.iter();
     let names = Vec::from_iter(functions.filter_map(|function| function.metadata.name.as_deref()));
@@ -259,26 +257,23 @@ async fn reject_other_migrations(
     Ok(())
 }
 
-/// Builds all functions, and uploads the modules and static assets that the gateway does not have. Also returns whether
-/// one of the functions has or gets a canary.
+/// Builds all functions, and uploads the modules and static assets that the gateway does not have.
 async fn build_and_upload(
     app: &mut App,
     client: &Client,
     projects: &mut [Project],
     args: &DeployArgs,
-) -> Result<(PublishTogetherRequest, bool)> {
+) -> Result<PublishTogetherRequest> {
     client.check_credential().await?;
     prepare_classes(client, projects, args).await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
     let list: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
-    let mut involves_canary = args.release.canary.is_some();
     let mut functions = Vec::with_capacity(projects.len());
     for project in projects.iter() {
         let name = project.manifest.name.as_str();
         let wasm = prepare_module(app, client, project, args).await?;
         let wasm_cid = ContentId::of(&wasm).to_string();
         let newest = list.functions.iter().rfind(|info| info.name == name);
-        involves_canary |= newest.is_some_and(|newest| newest.canary_version.is_some());
         let proof = if newest.is_some_and(|newest| newest.wasm_cid == wasm_cid) {
             None
         } else {
@@ -307,11 +302,10 @@ async fn build_and_upload(
             canary: args.release.canary,
         });
     }
-    let request = PublishTogetherRequest {
+    Ok(PublishTogetherRequest {
         functions,
         dry_run: false,
-    };
-    Ok((request, involves_canary))
+    })
 }
 
 async fn store<T: DeserializeOwned>(
