@@ -56,6 +56,9 @@ func finishGoroutines(respond func()) (areLeft bool) {
 			found = survey(libraryGrace - time.Since(started))
 		}
 	}
+	if scheduler.HasQueuedValues() {
+		LogError("no goroutine has received what the handler sent to a channel of main, so it is lost")
+	}
 	if len(found.unfinished) > 0 {
 		slices.Sort(found.unfinished)
 		LogError("goroutines cannot finish within the function's timeout, so their work is lost:",
@@ -84,6 +87,9 @@ type findings struct {
 
 // survey counts a library's goroutine that waits as busy only if grace is left.
 func survey(grace time.Duration) (found findings) {
+	// Its worker may still be starting, or may be in another case of its select.
+	found.areLeft = scheduler.HasQueuedValues()
+	found.isBusy = found.areLeft && grace > 0
 	hasOwnGoroutine := false
 	scheduler.Visit(func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool {
 		g := describe(stack)

@@ -152,6 +152,35 @@ async fn a_goroutine_that_waits_for_a_body_does_not_get_the_next_callers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn late_workers_are_awaited_and_a_kept_writer_reaches_nobody() {
+    let node = Node::start().await;
+    let shop = shop(&node).await;
+    let deploy = Deploy::new("f", &module().await).timeout(300);
+    let deploy = deploy.metadata("stream", json!(true));
+    shop.deploy(deploy.metadata("reuse", json!(true))).await;
+    let finished = async |route: &str| {
+        let reply = get(&shop, route).await.expect(200);
+        let log = log(&record_of(&shop, &reply).await);
+        (reply, log)
+    };
+    for route in ["buffered", "unbuffered"] {
+        assert_eq!(finished(route).await.1, "");
+        assert!(has_done(&shop, route).await, "{route}");
+    }
+    assert_eq!(finished("pool").await.1, "");
+
+    assert_eq!(finished("keep").await.0.text(), "first");
+    let (second, _) = finished("keep").await;
+    assert_eq!(second.text(), "true true");
+    assert_eq!(second.header("set-cookie"), "");
+
+    let (reply, log) = finished("unread").await;
+    assert_eq!(reply.header("requests"), "4");
+    assert!(log.contains("no goroutine has received"), "{log}");
+    assert_eq!(finished("greeting").await.0.header("requests"), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_forwarded_invocation_responds_before_its_goroutines_finish() {
     let cluster = Cluster::with_one_slot_each().await;
     let shop = shop(cluster.node(0)).await;
@@ -237,6 +266,26 @@ async fn a_program_that_ends_before_it_serves_is_not_published() {
     assert!(!has_done(&shop, "job").await);
     let reply = get(&shop, "a").await.expect(200);
     assert!(!reply.text().contains("private") && has_done(&shop, "job").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_start_is_checked_after_the_migrations() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&shop);
+    let dir = orama.home().join("f");
+    fs::create_dir(&dir).unwrap();
+    fs::write(dir.join("function.wasm"), module().await).unwrap();
+    let settings = "name: f\nsnapshot: false\nenv: {START: migrated}\n";
+    fs::write(dir.join("function.yaml"), settings).unwrap();
+    let deploy = ["deploy", "--no-build"];
+    let rejected = orama.run_in(&dir, &deploy).await.expect_code(7);
+    assert!(rejected.stderr.contains("no such table"), "{rejected:?}");
+
+    fs::create_dir(dir.join("migrations")).unwrap();
+    fs::write(dir.join("migrations/1.sql"), "CREATE TABLE settings(a);").unwrap();
+    orama.ok_in(&dir, &deploy).await;
+    assert_eq!(shop.versions("f").await.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -42,6 +42,7 @@ func tick(ctx context.Context, handler http.Handler, body io.Reader, length int6
 	setBody(request, body, length)
 	writer := newResponse(request, "")
 	writer.isDiscarded = true
+	defer writer.end()
 	handler.ServeHTTP(writer, request)
 	if writer.status < http.StatusMultipleChoices {
 		return nil

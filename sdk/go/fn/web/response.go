@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -27,6 +28,8 @@ const (
 // The host functions, which tests replace.
 var setResponse, stream = fn.SetResponseHeaders, fn.Stream
 
+var errEnded = errors.New("the response cannot be used after its handler has returned")
+
 // response buffers a handler's output until it is flushed or the handler returns.
 type response struct {
 	// prefix is the part of the URL path that the handler does not see.
@@ -46,11 +49,15 @@ type response struct {
 	// writeErr is the error that ended the response, if any.
 	writeErr      error
 	writeDeadline time.Time
+	// hasEnded keeps a writer that the program has kept away from the next caller's response.
+	hasEnded bool
 }
 
 func newResponse(request *http.Request, prefix string) *response {
 	return &response{prefix: prefix, isHead: request.Method == http.MethodHead, headers: http.Header{}, declared: -1}
 }
+
+func (r *response) end() { r.hasEnded = true }
 
 func (r *response) Header() http.Header { return r.headers }
 
@@ -77,6 +84,9 @@ func (r *response) WriteHeader(status int) {
 }
 
 func (r *response) Write(data []byte) (int, error) {
+	if r.hasEnded {
+		return 0, errEnded
+	}
 	r.WriteHeader(http.StatusOK)
 	if len(data) > 0 && !r.allowsBody() {
 		return 0, http.ErrBodyNotAllowed
@@ -108,7 +118,12 @@ func (r *response) CloseNotify() <-chan bool { return make(chan bool) }
 
 func (r *response) EnableFullDuplex() error { return nil }
 
-func (r *response) SetReadDeadline(deadline time.Time) error { return input.SetDeadline(deadline) }
+func (r *response) SetReadDeadline(deadline time.Time) error {
+	if r.hasEnded {
+		return errEnded
+	}
+	return input.SetDeadline(deadline)
+}
 
 func (r *response) SetWriteDeadline(deadline time.Time) error {
 	r.writeDeadline = deadline
@@ -116,6 +131,9 @@ func (r *response) SetWriteDeadline(deadline time.Time) error {
 }
 
 func (r *response) FlushError() error {
+	if r.hasEnded {
+		return errEnded
+	}
 	r.WriteHeader(http.StatusOK)
 	// An empty stream would lose its length.
 	if r.isDiscarded || r.declared == 0 {
@@ -129,7 +147,8 @@ func (r *response) FlushError() error {
 		}
 		r.flushed, r.writeErr = true, setResponse(r.status, headers, nil)
 	}
-	if r.writeErr == nil && r.allowsBody() {
+	// The call above lets other goroutines run, so the handler may have returned.
+	if r.writeErr == nil && r.allowsBody() && !r.hasEnded {
 		r.writeErr = stream(r.content())
 	}
 	r.body.Reset()

@@ -50,6 +50,7 @@ func invoke(handler http.Handler, body io.Reader, length int64) error {
 	}
 	setBody(request, body, length)
 	writer := newResponse(request, incoming.Prefix)
+	defer writer.end()
 	withoutCron(handler)(writer, request)
 	if request.MultipartForm != nil {
 		request.MultipartForm.RemoveAll()

@@ -61,6 +61,10 @@ func main() {
 	case "return":
 		fmt.Println("connecting to private-address")
 		return
+	case "migrated":
+		if err := db.QueryRow("SELECT count(*) FROM settings").Scan(new(int)); err != nil {
+			panic(err)
+		}
 	case "job":
 		record("job")
 		fmt.Println("private result")
@@ -89,6 +93,8 @@ func main() {
 		fmt.Fprint(w, routes[r.PathValue("route")](r.URL.RawQuery))
 	})
 	serveUploads()
+	serveKeptWriter()
+	serveLateWorkers()
 	web.Serve(nil)
 }
 
@@ -114,6 +120,56 @@ func serveUploads() {
 		own, _ := io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, own, received.Len())
 	})
+}
+
+// serveKeptWriter keeps the first caller's writer, and uses it during later requests.
+func serveKeptWriter() {
+	var kept http.ResponseWriter
+	http.HandleFunc("GET /keep", func(w http.ResponseWriter, r *http.Request) {
+		if kept == nil {
+			kept = w
+			w.Header().Set("Set-Cookie", "session=first")
+			fmt.Fprint(w, "first")
+			return
+		}
+		_, err := fmt.Fprint(kept, "more")
+		fmt.Fprint(w, err != nil, http.NewResponseController(kept).Flush() != nil)
+	})
+}
+
+// serveLateWorkers has workers that do not wait for their channels yet when the handler sends.
+func serveLateWorkers() {
+	for name, size := range map[string]int{"buffered": 4, "unbuffered": 0} {
+		queue := make(chan string, size)
+		var mayStart sync.WaitGroup
+		mayStart.Add(1)
+		go func() {
+			mayStart.Wait()
+			time.Sleep(5 * time.Millisecond)
+			for text := range queue {
+				time.Sleep(5 * time.Millisecond)
+				record(text)
+			}
+		}()
+		routes[name] = func(string) any {
+			mayStart.Done()
+			queue <- name
+			return "sent"
+		}
+	}
+	pool, unread := make(chan int, 1), make(chan int, 1)
+	routes["pool"] = func(string) any {
+		select {
+		case <-pool:
+		default:
+		}
+		pool <- 1
+		return "sent"
+	}
+	routes["unread"] = func(string) any {
+		unread <- 1
+		return "sent"
+	}
 }
 
 func record(text string) {

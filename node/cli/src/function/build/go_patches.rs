@@ -44,8 +44,26 @@ pub(super) const PATCHES: [Patch; 6] = [
             ),
             (
                 "\nfunc send(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) {\n",
-                "\nfunc send(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) { platformLend(c, sg.g)\n",
+                "\nfunc send(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) { platformLend(c, getg(), sg.g)\n",
             ),
+            (
+                "\nfunc recv(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) {\n",
+                "\nfunc recv(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) { platformTake(c, sg.g)\n",
+            ),
+            (
+                "\tclosed   uint32\n",
+                "\tclosed   uint32; platformIsQueue bool; platformQueued int\n",
+            ),
+            (
+                "\tc.dataqsiz = uint(size)\n",
+                "\tc.dataqsiz = uint(size); c.platformIsQueue = getg().racectx == 0\n",
+            ),
+            (
+                "block bool) (selected, received bool) {\n\t// raceenabled",
+                "block bool) (selected, received bool) { platformNoteReceiver(c)\n\t// raceenabled",
+            ),
+            ("\tc.qcount++\n", "\tc.qcount++; platformEnqueue(c)\n"),
+            ("\tc.qcount--\n", "\tc.qcount--; platformDequeue(c)\n"),
         ],
     },
     Patch {

@@ -14,6 +14,9 @@ var Begin func()
 // wakesIn is the nanoseconds until a sleep or a timer wakes it, or -1.
 var Visit func(visit func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool)
 
+// HasQueuedValues reports whether a channel of main has values from the handler that wait for a worker.
+var HasQueuedValues func() bool
+
 // AnyWaitsForIO reports whether any goroutine waits for a descriptor.
 var AnyWaitsForIO func() bool
 
