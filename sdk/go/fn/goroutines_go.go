@@ -52,11 +52,13 @@ func finishGoroutines(respond func()) (areLeft bool) {
 		started := time.Now()
 		for pause := time.Nanosecond; found.isBusy && timeLeft() > timeoutMargin; {
 			time.Sleep(pause)
+			// What main's timers have woken meanwhile would pass for a worker.
+			runtime.Gosched()
 			pause = min(max(2*pause, time.Millisecond), pauseMax)
 			found = survey(libraryGrace - time.Since(started))
 		}
 	}
-	if scheduler.HasQueuedValues() {
+	if found.hasQueued {
 		LogError("no goroutine has received what the handler sent to a channel of main, so it is lost")
 	}
 	if len(found.unfinished) > 0 {
@@ -80,7 +82,7 @@ func countGoroutines() (areLeft bool) {
 
 // findings describes the work that a handler has started.
 type findings struct {
-	areLeft, isBusy, isOwnBusy bool
+	areLeft, isBusy, isOwnBusy, hasQueued bool
 	// unfinished names the program's own functions in goroutines that have work.
 	unfinished []string
 }
@@ -88,8 +90,8 @@ type findings struct {
 // survey counts a library's goroutine that waits as busy only if grace is left.
 func survey(grace time.Duration) (found findings) {
 	// Its worker may still be starting, or may be in another case of its select.
-	found.areLeft = scheduler.HasQueuedValues()
-	found.isBusy = found.areLeft && grace > 0
+	found.hasQueued = scheduler.HasQueuedValues()
+	found.areLeft, found.isBusy = found.hasQueued, found.hasQueued && grace > 0
 	hasOwnGoroutine := false
 	scheduler.Visit(func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool {
 		g := describe(stack)

@@ -167,7 +167,7 @@ async fn late_workers_are_awaited_and_a_kept_writer_reaches_nobody() {
         assert_eq!(finished(route).await.1, "");
         assert!(has_done(&shop, route).await, "{route}");
     }
-    assert_eq!(finished("pool").await.1, "");
+    assert_eq!(finished("others").await.1, "");
 
     assert_eq!(finished("keep").await.0.text(), "first");
     let (second, _) = finished("keep").await;
@@ -283,7 +283,10 @@ async fn the_start_is_checked_after_the_migrations() {
     assert!(rejected.stderr.contains("no such table"), "{rejected:?}");
 
     fs::create_dir(dir.join("migrations")).unwrap();
-    fs::write(dir.join("migrations/1.sql"), "CREATE TABLE settings(a);").unwrap();
+    fs::write(dir.join("migrations/1.sql"), "CREATE TABLE other(a);").unwrap();
+    let rejected = orama.run_in(&dir, &deploy).await.expect_code(7);
+    assert!(rejected.stderr.contains("stay applied"), "{rejected:?}");
+    fs::write(dir.join("migrations/2.sql"), "CREATE TABLE settings(a);").unwrap();
     orama.ok_in(&dir, &deploy).await;
     assert_eq!(shop.versions("f").await.len(), 1);
 }

@@ -154,7 +154,11 @@ pub(super) async fn publish(
             () = wrangler::open_next::prepare_caches(&client, project, &mut app.out) => {}
         }
     }
-    let response = send_confirmed(app, &client, &mut request, interrupt).await?;
+    let response = send_confirmed(app, &client, &mut request, interrupt).await;
+    let response = response.map_err(|error| match migrated.len() {
+        0 => error,
+        count => error.and(format_args!("{count} migration(s) stay applied")),
+    })?;
     let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;
     if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {

@@ -95,6 +95,7 @@ func main() {
 	serveUploads()
 	serveKeptWriter()
 	serveLateWorkers()
+	serveOtherChannels()
 	web.Serve(nil)
 }
 
@@ -145,7 +146,9 @@ func serveLateWorkers() {
 		mayStart.Add(1)
 		go func() {
 			mayStart.Wait()
-			time.Sleep(5 * time.Millisecond)
+			for start := time.Now(); time.Since(start) < 10*time.Millisecond; {
+				db.Ping()
+			}
 			for text := range queue {
 				time.Sleep(5 * time.Millisecond)
 				record(text)
@@ -157,16 +160,43 @@ func serveLateWorkers() {
 			return "sent"
 		}
 	}
-	pool, unread := make(chan int, 1), make(chan int, 1)
-	routes["pool"] = func(string) any {
+}
+
+// serveOtherChannels leaves values in channels that no worker waits for.
+func serveOtherChannels() {
+	pool, signal, polled, unread := make(chan int, 1), make(chan bool, 1), make(chan int, 1), make(chan int, 1)
+	routes["others"] = func(string) any {
 		select {
 		case <-pool:
+		case <-make(chan int):
 		default:
 		}
 		pool <- 1
-		return "sent"
+		signal <- true
+		polled <- 1
+		for len(polled) > 0 {
+			time.Sleep(time.Millisecond)
+		}
+		transaction, _ := db.Begin()
+		return transaction.Commit()
 	}
+	go func() {
+		for {
+			time.Sleep(50 * time.Millisecond)
+			for len(polled) > 0 {
+				<-polled
+			}
+		}
+	}()
+	var mayCompute sync.WaitGroup
+	mayCompute.Add(1)
+	go func() {
+		for mayCompute.Wait(); ; {
+			runtime.Gosched()
+		}
+	}()
 	routes["unread"] = func(string) any {
+		mayCompute.Done()
 		unread <- 1
 		return "sent"
 	}

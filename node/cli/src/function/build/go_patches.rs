@@ -56,11 +56,15 @@ pub(super) const PATCHES: [Patch; 6] = [
             ),
             (
                 "\tc.dataqsiz = uint(size)\n",
-                "\tc.dataqsiz = uint(size); c.platformIsQueue = getg().racectx == 0\n",
+                "\tc.dataqsiz = uint(size); c.platformIsQueue = getg().racectx == 0 && elem.Size_ > 0\n",
             ),
             (
                 "block bool) (selected, received bool) {\n\t// raceenabled",
                 "block bool) (selected, received bool) { platformNoteReceiver(c)\n\t// raceenabled",
+            ),
+            (
+                "\tsg = c.sendq.dequeue()\n",
+                "\tsg = c.sendq.dequeue(); platformNoteReceiver(c)\n",
             ),
             ("\tc.qcount++\n", "\tc.qcount++; platformEnqueue(c)\n"),
             ("\tc.qcount--\n", "\tc.qcount--; platformDequeue(c)\n"),

@@ -14,7 +14,7 @@ var Begin func()
 // wakesIn is the nanoseconds until a sleep or a timer wakes it, or -1.
 var Visit func(visit func(isReady, waitsForIO bool, wakesIn int64, stack []uintptr) bool)
 
-// HasQueuedValues reports whether a channel of main has values from the handler that wait for a worker.
+// HasQueuedValues reports whether a channel of main has values from the handler, and a goroutine may be on its way to them.
 var HasQueuedValues func() bool
 
 // AnyWaitsForIO reports whether any goroutine waits for a descriptor.
