@@ -158,7 +158,7 @@ impl<'a> Fields<'a> {
 
     /// An array of at most `max` texts.
     pub fn texts(&self, name: &str, max: usize) -> Result<Option<Vec<Cow<'a, str>>>, SqlError> {
-        self.list(name, max, |raw, path| string(raw, path))
+        self.list(name, max, string)
     }
 
     /// An object with at most `max` fields of any name, in order.
