@@ -10,6 +10,7 @@ mod handlers;
 mod prefetch;
 mod prepare;
 mod publish;
+mod readiness;
 mod site;
 mod snapshots;
 mod start_check;

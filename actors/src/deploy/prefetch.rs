@@ -21,10 +21,6 @@ use crate::runtime::{Compile, wants_snapshot};
 const WARM_MAX: usize = 256;
 /// Modules that are fetched and compiled at once.
 const CONCURRENCY: usize = 2;
-/// How long a starting node loads modules before it reports that it is ready anyway.
-const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Shorter for a single node, because no peer serves requests meanwhile. It is enough to load precompiled modules.
-const SINGLE_NODE_WARM_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Debounces the search for new modules after a change of the metadata.
 const CHANGES_DELAY: Duration = Duration::from_millis(20);
 /// At most 1/20 of the time is spent on searching the metadata.
@@ -222,21 +218,6 @@ fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job
         }
     }
     jobs
-}
-
-impl Deployer {
-    /// Waits briefly until the modules that are likely to be invoked are loaded. Invocations of other modules are
-    /// forwarded, or wait for their module.
-    pub async fn warmed_up(&self) {
-        let timeout = match self.cluster.mesh() {
-            Some(_) if self.cluster.is_worker() => super::warm_worker::DEADLINE,
-            Some(_) => WARM_UP_TIMEOUT,
-            None => SINGLE_NODE_WARM_UP_TIMEOUT,
-        };
-        let mut warm = self.warm.subscribe();
-        // The node serves after this, even if some modules are missing.
-        let _ = tokio::time::timeout(timeout, warm.wait_for(|warm| *warm)).await;
-    }
 }
 
 /// How often a module failed, and when it is tried again.

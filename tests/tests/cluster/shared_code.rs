@@ -5,7 +5,10 @@ use std::path::Path;
 
 use orama_proto::function::FunctionInfo;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, HeldCompiler, LAST_RELEASE, Node, Tenant, guests, older_release};
+use orama_tests::{
+    Deploy, HeldCompiler, LAST_RELEASE, Node, Tenant, eventually, guests, older_release,
+    orama_binary,
+};
 use serde_json::json;
 
 const COMPILED: &str = "orama_runtime_compilations_total";
@@ -259,8 +262,42 @@ async fn a_worker_takes_no_code_from_the_last_release() {
     let worker = cluster.add_worker_later();
     cluster
         .node_mut(worker)
-        .reconfigure(|builder| builder.binary(orama_tests::orama_binary()));
+        .reconfigure(|builder| builder.binary(orama_binary()));
     cluster.start_node(worker).await;
     assert_eq!(not_fetched(cluster.node(worker), "incompatible").await, 1.0);
     assert_compiled_before_ready(cluster.node(worker), &tenant).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release; `./check --full` runs it"]
+async fn an_upgraded_member_is_ready_only_once_it_has_compiled() {
+    let options = Options {
+        program: Some(older_release(LAST_RELEASE)),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let tenant = cluster.node(0).tenant("shop").await;
+    tenant.deploy(streaming("f", &guests::constant("1"))).await;
+    let compiler = HeldCompiler::default();
+    compiler.hold();
+    cluster.stop(2).await;
+    let (name, value) = compiler.variable();
+    cluster
+        .node_mut(2)
+        .reconfigure(|builder| builder.binary(orama_binary()).env(&name, value));
+    cluster.spawn(2);
+    let compilation = compiler.next().await;
+    eventually(async || {
+        let log = cluster.node(2).log();
+        let keeps_waiting = log.contains("still compiling modules");
+        keeps_waiting.then_some(()).ok_or(log)
+    })
+    .await;
+    tenant.invoke("f", "").await.expect(200);
+    let log = cluster.node(2).log();
+    let (_, since) = log.split_once("still compiling modules").unwrap();
+    assert!(!since.contains(r#""message":"ready""#), "{since}");
+    compilation.release();
+    cluster.await_ready(2).await;
+    assert_eq!(cluster.node(2).metric(COMPILED).await, 1.0);
 }
