@@ -63,6 +63,7 @@ fn constant(name: &str) -> Option<u64> {
         EPHEMERAL_TTL_MAX_SECS,
         EPHEMERAL_TTL_SECS,
         EVENTS_SHARE,
+        EVENTS_SHARE_MIN_BYTES,
         EVENTS_WAITING_MAX,
         FETCHES_MAX,
         FETCHES_PER_NAMESPACE,

@@ -182,7 +182,10 @@ async fn a_namespace_that_was_not_restored_stays_in_the_backups_but_a_deleted_on
     orama.ok(&["namespace", "delete", "zoo", "--force"]).await;
     orama.run(&backup).await.expect_code(PARTIAL);
     let listed = orama.json(&["backup", "list", dir]).await;
-    assert_eq!(listed["backups"][0]["namespaces"], json!(["blog", "shop"]));
+    let [_last_of_source, newest] = &listed["backups"].as_array().unwrap()[..] else {
+        panic!("{listed}");
+    };
+    assert_eq!(newest["namespaces"], json!(["blog", "shop"]));
     orama
         .run(&["restore", dir, "-n", "shop"])
         .await
