@@ -14,6 +14,7 @@ use orama_proto::{ContentId, FunctionName, Namespace};
 use tokio::task::JoinSet;
 
 use super::Deployer;
+use crate::errors::LoadError;
 use crate::runtime::{Compile, wants_snapshot};
 
 /// Modules that are loaded in advance, which may mean compiling them. The rest are only stored, and load with their
@@ -21,6 +22,8 @@ use crate::runtime::{Compile, wants_snapshot};
 const WARM_MAX: usize = 256;
 /// Modules that are fetched and compiled at once.
 const CONCURRENCY: usize = 2;
+/// How often a load that has timed out is awaited again. In all, that is as long as a compilation may take.
+const LATE_LOADS_MAX: u32 = 12;
 /// Debounces the search for new modules after a change of the metadata.
 const CHANGES_DELAY: Duration = Duration::from_millis(20);
 /// At most 1/20 of the time is spent on searching the metadata.
@@ -139,7 +142,15 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
         let stored = deployer.blobs.ensure(job.cid).await;
         stored.map_err(|error| error.to_string())?;
         if !job.warm.is_empty() {
-            let loaded = deployer.modules.prefetch(job.cid, Compile::IfNeeded).await;
+            let load = || deployer.modules.prefetch(job.cid, Compile::IfNeeded);
+            let mut loaded = load().await;
+            // A long compilation is no failure, after which the node would count as warm.
+            for _ in 0..LATE_LOADS_MAX {
+                if !matches!(loaded, Err(LoadError::Late(_))) {
+                    break;
+                }
+                loaded = load().await;
+            }
             let module = loaded.map_err(|error| error.to_string())?;
             for function in &job.warm {
                 // Load a snapshot from before the restart, so that the first invocation can use it.
