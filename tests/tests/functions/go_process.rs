@@ -163,8 +163,9 @@ async fn late_workers_are_awaited_and_a_kept_writer_reaches_nobody() {
         let log = log(&record_of(&shop, &reply).await);
         (reply, log)
     };
-    for route in ["buffered", "unbuffered"] {
-        assert_eq!(finished(route).await.1, "");
+    let pollers = ["poll-sleep", "poll-after", "poll-tick"];
+    for route in [["buffered", "unbuffered", "forwarded"], pollers].concat() {
+        assert_eq!(finished(route).await.1, "", "{route}");
         assert!(has_done(&shop, route).await, "{route}");
     }
     assert_eq!(finished("others").await.1, "");
@@ -175,7 +176,7 @@ async fn late_workers_are_awaited_and_a_kept_writer_reaches_nobody() {
     assert_eq!(second.header("set-cookie"), "");
 
     let (reply, log) = finished("unread").await;
-    assert_eq!(reply.header("requests"), "4");
+    assert_eq!(reply.header("requests"), "8");
     assert!(log.contains("no goroutine has received"), "{log}");
     assert_eq!(finished("greeting").await.0.header("requests"), "1");
 }

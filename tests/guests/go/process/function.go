@@ -95,6 +95,7 @@ func main() {
 	serveUploads()
 	serveKeptWriter()
 	serveLateWorkers()
+	servePollers()
 	serveOtherChannels()
 	web.Serve(nil)
 }
@@ -140,12 +141,13 @@ func serveKeptWriter() {
 
 // serveLateWorkers has workers that do not wait for their channels yet when the handler sends.
 func serveLateWorkers() {
-	for name, size := range map[string]int{"buffered": 4, "unbuffered": 0} {
+	for name, size := range map[string]int{"buffered": 4, "unbuffered": 0, "forwarded": 4} {
 		queue := make(chan string, size)
 		var mayStart sync.WaitGroup
 		mayStart.Add(1)
 		go func() {
 			mayStart.Wait()
+			time.Sleep(time.Millisecond)
 			for start := time.Now(); time.Since(start) < 10*time.Millisecond; {
 				db.Ping()
 			}
@@ -154,9 +156,44 @@ func serveLateWorkers() {
 				record(text)
 			}
 		}()
+		entry := queue
+		if name == "forwarded" {
+			entry = make(chan string)
+			go func() {
+				for text := range entry {
+					queue <- text
+				}
+			}()
+		}
 		routes[name] = func(string) any {
 			mayStart.Done()
-			queue <- name
+			entry <- name
+			return "sent"
+		}
+	}
+}
+
+// servePollers has workers that never wait for their channels.
+func servePollers() {
+	const interval = 50 * time.Millisecond
+	ticks := time.Tick(interval)
+	for name, pause := range map[string]func(){
+		"sleep": func() { time.Sleep(interval) },
+		"after": func() { <-time.After(interval) },
+		"tick":  func() { <-ticks },
+	} {
+		queue := make(chan string, 1)
+		go func() {
+			for {
+				for pause(); len(queue) > 0; {
+					text := <-queue
+					time.Sleep(5 * time.Millisecond)
+					record(text)
+				}
+			}
+		}()
+		routes["poll-"+name] = func(string) any {
+			queue <- "poll-" + name
 			return "sent"
 		}
 	}
@@ -164,7 +201,14 @@ func serveLateWorkers() {
 
 // serveOtherChannels leaves values in channels that no worker waits for.
 func serveOtherChannels() {
-	pool, signal, polled, unread := make(chan int, 1), make(chan bool, 1), make(chan int, 1), make(chan int, 1)
+	pool, workerPool, jobs := make(chan int, 1), make(chan int, 1), make(chan int)
+	signal, unread := make(chan struct{}, 1), make(chan int, 1)
+	workerPool <- 1
+	go func() {
+		for range jobs {
+			workerPool <- <-workerPool
+		}
+	}()
 	routes["others"] = func(string) any {
 		select {
 		case <-pool:
@@ -172,31 +216,12 @@ func serveOtherChannels() {
 		default:
 		}
 		pool <- 1
-		signal <- true
-		polled <- 1
-		for len(polled) > 0 {
-			time.Sleep(time.Millisecond)
-		}
+		signal <- struct{}{}
+		jobs <- 1
 		transaction, _ := db.Begin()
 		return transaction.Commit()
 	}
-	go func() {
-		for {
-			time.Sleep(50 * time.Millisecond)
-			for len(polled) > 0 {
-				<-polled
-			}
-		}
-	}()
-	var mayCompute sync.WaitGroup
-	mayCompute.Add(1)
-	go func() {
-		for mayCompute.Wait(); ; {
-			runtime.Gosched()
-		}
-	}()
 	routes["unread"] = func(string) any {
-		mayCompute.Done()
 		unread <- 1
 		return "sent"
 	}

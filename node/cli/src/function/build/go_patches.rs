@@ -28,7 +28,11 @@ pub(super) const PATCHES: [Patch; 6] = [
         edits: &[
             (
                 "\tnewg.parentGoid = callergp.goid\n",
-                "\tnewg.parentGoid, newg.racectx, newg.sigcode0 = callergp.goid, callergp.racectx, 0\n",
+                "\tnewg.parentGoid, newg.racectx, newg.sigcode0, newg.sigpc = callergp.goid, callergp.racectx, 0, 0\n",
+            ),
+            (
+                "traceReason traceBlockReason, traceskip int) {\n\tif reason != waitReasonSleep {\n",
+                "traceReason traceBlockReason, traceskip int) { platformPark(reason)\n\tif reason != waitReasonSleep {\n",
             ),
             (
                 "\ntype timer struct {\n",
@@ -52,7 +56,7 @@ pub(super) const PATCHES: [Patch; 6] = [
             ),
             (
                 "\tclosed   uint32\n",
-                "\tclosed   uint32; platformIsQueue bool; platformQueued int\n",
+                "\tclosed   uint32; platformIsQueue bool; platformQueued int; platformReceiver uint64\n",
             ),
             (
                 "\tc.dataqsiz = uint(size)\n",
