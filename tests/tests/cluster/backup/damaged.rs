@@ -181,8 +181,11 @@ async fn a_namespace_that_was_not_restored_stays_in_the_backups_but_a_deleted_on
     assert!(output.stderr.contains("lacks shop"), "{output:?}");
     orama.ok(&["namespace", "delete", "zoo", "--force"]).await;
     orama.run(&backup).await.expect_code(PARTIAL);
+    // Otherwise the source's last backup stays, and with it the newest copy of each of its namespaces.
+    let prune = ["backup", "prune", dir, "--keep", "1", "--all-clusters"];
+    orama.ok(&prune).await;
     let listed = orama.json(&["backup", "list", dir]).await;
-    let [_last_of_source, newest] = &listed["backups"].as_array().unwrap()[..] else {
+    let [newest] = &listed["backups"].as_array().unwrap()[..] else {
         panic!("{listed}");
     };
     assert_eq!(newest["namespaces"], json!(["blog", "shop"]));
