@@ -107,8 +107,9 @@ impl LiveState {
     }
 
     /// Prepares a leadership transfer, so that it interrupts no change and the next leader repeats no notice. Changes of
-    /// the group wait until the result is dropped. `None` if this node does not serve the group's live state.
+    /// the group wait until the result is dropped. `None` if the group has no live state.
     pub(crate) async fn pause(&self, group: GroupId) -> Option<oneshot::Sender<()>> {
+        self.0.data.known_register(group, LIVE_RECORD_KEY)?;
         let local = self.0.locals.read().get(&group).cloned()?;
         let publishes = matches!(&*self.0.notices.read(), Some(sender) if !sender.is_closed());
         pause(&local, publishes).await
@@ -392,9 +393,8 @@ pub(super) async fn decide(
     }
 }
 
-/// See [`LiveState::pause`].
+/// See [`LiveState::pause`]. A leader that is still taking over pauses before its first round.
 pub(super) async fn pause(local: &Local, publishes: bool) -> Option<oneshot::Sender<()>> {
-    local.opened()?;
     let (done, paused) = oneshot::channel();
     let (guard, resume) = oneshot::channel();
     let request = Work {

@@ -44,18 +44,31 @@ async fn a_change_is_not_made_under_a_leadership_that_has_ended() {
     assert!(matches!(response, Response::NotLeader(_)), "{response:?}");
 }
 
+/// Moves the leadership from `local` to the third node, while a change arrives.
+async fn assert_change_waits(world: &World, local: &Local, publishes: bool) {
+    let paused = pause(local, publishes).await.expect("a pause");
+    let transfer = async {
+        // A leader that is not paused starts the change now.
+        tokio::task::yield_now().await;
+        announce(world, 3, 2);
+        drop(paused);
+    };
+    let (response, ()) = tokio::join!(add(local), transfer);
+    assert!(matches!(response, Response::NotLeader(_)), "{response:?}");
+}
+
 #[tokio::test]
 async fn changes_wait_during_a_transfer_also_without_client_state() {
     for publishes in [true, false] {
         let (world, local) = idle_leader().await;
-        let paused = pause(&local, publishes).await.expect("a pause");
-        let transfer = async {
-            // A leader that is not paused starts the change now.
-            tokio::task::yield_now().await;
-            announce(&world, 2, 1);
-            drop(paused);
-        };
-        let (response, ()) = tokio::join!(add(&local), transfer);
-        assert!(matches!(response, Response::NotLeader(_)), "{response:?}");
+        assert_change_waits(&world, &local, publishes).await;
     }
+}
+
+#[tokio::test]
+async fn changes_wait_during_a_transfer_right_after_an_election() {
+    let (world, _) = idle_leader().await;
+    announce(&world, 2, 1);
+    let local = world.nodes.lock()[1].local.clone();
+    assert_change_waits(&world, &local, true).await;
 }
