@@ -248,7 +248,9 @@ async fn deleted_tenant_is_erased_from_every_file_of_every_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retries_of_an_erasure_take_no_further_snapshots_of_a_busy_neighbour() {
     const RETRY: &str = "cannot erase deleted data yet";
-    let builder = Node::builder().env("ORAMA_ERASURE_DEADLINE", "2s");
+    let builder = Node::builder()
+        .env("ORAMA_DATA_GROUPS", "1")
+        .env("ORAMA_ERASURE_DEADLINE", "2s");
     let node = builder.allow_error("eras").start().await;
     let neighbour = Database::for_tenant(&node.tenant("blog").await);
     let shop = Database::for_tenant(&node.tenant("shop").await);
