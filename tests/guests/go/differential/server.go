@@ -21,6 +21,8 @@ func init() {
 			panic(err)
 		}
 		r.Header.Del("Steps")
+		// Natively, closing a connection with an unread body resets it, which may cut the response short.
+		defer io.Copy(io.Discard, r.Body)
 		var seen bytes.Buffer
 		for _, step := range steps {
 			fmt.Fprintln(&seen, step.Action, serve(w, r, step, seen.String()))
