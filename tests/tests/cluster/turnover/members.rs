@@ -32,10 +32,15 @@ impl Turnover {
         let new = self.cluster.add_later();
         let name = self.cluster.name(new);
         self.log(&format!("  {name} joins, and cannot write {areas:?}"));
-        for area in areas {
+        for area in areas.iter().filter(|it| **it != Area::DatabaseCopies) {
             self.faults.fail(self.cluster.node(new), *area);
         }
         self.cluster.start_node(new).await;
+        // A member needs the databases of its first groups to be ready, so this fault holds back only later ones.
+        if areas.contains(&Area::DatabaseCopies) {
+            self.faults
+                .fail(self.cluster.node(new), Area::DatabaseCopies);
+        }
         self.members.push(new);
     }
 
