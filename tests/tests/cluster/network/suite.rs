@@ -49,17 +49,13 @@ fn trial<F: Future<Output = ()>>(options: Options, test: impl FnOnce(Trial) -> F
     });
 }
 
-fn sorted_times(calls: &[Call], kind: Kind) -> Vec<Duration> {
+fn median(calls: &[Call], kind: Kind) -> Duration {
     let of_kind = calls.iter().filter(|call| call.kind == kind);
     let mut times = Vec::from_iter(of_kind.map(|call| call.took));
-    assert!(!times.is_empty(), "no {kind:?} call was recorded");
     times.sort();
-    times
-}
-
-fn median(calls: &[Call], kind: Kind) -> Duration {
-    let times = sorted_times(calls, kind);
-    times[times.len() / 2]
+    *times
+        .get(times.len() / 2)
+        .unwrap_or_else(|| panic!("no {kind:?} call was recorded"))
 }
 
 /// A light load of Durable Objects through every node.
@@ -221,21 +217,19 @@ impl Trial {
             Kind::Deploy,
         ] {
             let baseline_median = median(&before, kind);
-            let through = |node: &usize| self.load.calls(&[*node], &period);
-            let (slowest, deploy_allowance) = if kind == Kind::Deploy {
-                // A deploy waits for every connected member, so packet loss delays it at random. The three or four of one
-                // node are too few for a median.
-                let fastest = nodes
-                    .iter()
-                    .map(|node| sorted_times(&through(node), kind)[0]);
-                (fastest.fold(median(&calls, kind), Duration::max), secs(3))
-            } else {
-                let medians = nodes.iter().map(|node| median(&through(node), kind));
-                (medians.max().unwrap(), Duration::ZERO)
-            };
+            let slowest = nodes
+                .iter()
+                .map(|node| median(&self.load.calls(&[*node], &period), kind))
+                .max()
+                .unwrap();
             println!(
                 "{kind:?}: {baseline_median:.1?} before, {slowest:.1?} through the slowest node"
             );
+            let deploy_allowance = if kind == Kind::Deploy {
+                secs(3)
+            } else {
+                Duration::ZERO
+            };
             assert!(
                 slowest <= 3 * baseline_median + extra + deploy_allowance,
                 "{kind:?} is slow"
