@@ -396,6 +396,9 @@ fn node_with_20_percent_packet_loss_is_avoided() {
     trial(Options::default(), async |mut trial| {
         trial.cluster.lossy(0, 20);
         let period = trial.assert_first_is_avoided(Instant::now()).await;
+        // Deploys wait for n1, which delays them at random. Each node needs a dozen of them for a stable median.
+        sleep(FAULT_TIME).await;
+        let period = period.start..Instant::now();
         trial.finish().await;
         trial.assert_available(&ALL_BUT_FIRST, period, LATENCY_MARGIN);
         let recovered = |status: &ClusterStatus| {
